@@ -19,6 +19,7 @@ from agent.disk.key_change import KeyChange, prepared, read_change, write_change
 from agent.edits.writer import Writer
 from gossip.engine import Engine
 from gossip.mesh.liveness import Opinion
+from gossip.sync.authoring import Continuity
 from gossip.wire import codec
 from gossip.wire.addresses import is_curve_key
 from gossip.wire.courier import deliver
@@ -168,6 +169,9 @@ class Rekeying:
         if 2 * len(away) + (names[0] in away) > len(names):
             message = f"{listed(away, 5)} cannot be heard: keys change only where most members are, or half of them with {names[0]}"
             raise UsageError(message, code="too-few-heard", hint="bring them back, or retire those that are gone for good")
+        if self._engine.continuity is Continuity.RESTORED and not self._engine.caught_up:
+            message = "this node was restored and has not caught up: edits of its own that it has lost would fall"
+            raise UsageError(message, code="too-few-heard", hint="try again in a moment; `pathmesh doctor` says what it waits for")
 
     # -- after a leak -------------------------------------------------------------------------------------------------
 

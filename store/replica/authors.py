@@ -84,7 +84,7 @@ class Authors:
 
     def deed(self, edit: Edit) -> Deed:
         """The edit as `store.replica.trust` takes it."""
-        return Deed(edit.dot, edit.context, self._entrance(edit.owner, edit))
+        return Deed(edit.dot, edit.context, self._entrance(edit.owner, edit), self.successor(edit) is not None)
 
     def may(self, edit: Edit) -> bool:
         """Whether the edit is within its owner's rights: by its role, or because it changes only its own registration."""
@@ -199,22 +199,22 @@ class Authors:
         members = registered(edit.changes)
         if not members:
             return
-        deed, strict, follows = self.deed(edit), self.level(edit) >= TRUST, self.successor(edit) is not None
+        deed, strict = self.deed(edit), self.level(edit) >= TRUST
         for member in members:
             if any(a.by == edit.dot for a in self.known.get(member.actor, ())):
-                self._entrances.setdefault((member.actor, edit.dot), _entered(member, deed, edit.lamport, follows=follows))
+                self._entrances.setdefault((member.actor, edit.dot), _entered(member, deed, edit.lamport))
                 self._gone = None
         admin = deed.under is not None and deed.under.member.role is Role.ADMIN
         for member in members:
             value = edit.changes[MEMBER_PREFIX + member.name] or {}
             evicts = strict and admin and EVICTED in value
-            if follows:
+            if deed.succession:
                 self._end(deed.under, deed, MemberState.LEFT, strict, False)
             elif not member.active:
                 self._end(self._entrance(member.actor, edit), deed, member.state, strict, evicts and member.state is MemberState.RETIRED)
             elif evicts:
                 self._end(self._entrance(predecessor(value), edit), deed, MemberState.RETIRED, strict, True)
-            if strict and not follows and (member.state is MemberState.RETIRED or (evicts and member.active)):
+            if strict and not deed.succession and (member.state is MemberState.RETIRED or (evicts and member.active)):
                 for other in self._namesakes(member, deed):
                     self._end(other, deed, MemberState.RETIRED, strict, evicts)
 
@@ -293,10 +293,10 @@ def founder(edit: Edit, cluster_id: str) -> Author | None:
     return _author(member, edit) if member is not None and member.actor == edit.actor else None
 
 
-def _entered(member: Member, deed: Deed, lamport: int, *, follows: bool) -> Entrance:
+def _entered(member: Member, deed: Deed, lamport: int) -> Entrance:
     if deed.under is None:
         return Entrance(member, deed, member.actor, ())
-    if follows:
+    if deed.succession:
         return Entrance(member, deed, deed.under.line, deed.under.seniority)
     return Entrance(member, deed, member.actor, (*deed.under.seniority, (lamport, deed.dot, member.actor)))
 

@@ -1,4 +1,4 @@
-"""What evictions have felled and no admin has looked at yet: until one has, hosts keep what they have for those keys. Pure."""
+"""What endings have felled and no admin has looked at yet: until one has, hosts keep what they have for those keys. Pure."""
 
 from collections.abc import Mapping
 
@@ -21,7 +21,7 @@ def unconfirmed(log: EditLog, authors: Authors, fallen: Mapping[Dot, End], floor
     for dot, end in fallen.items():
         entry = log.entry(dot)
         collected = covers(floor, dot) and covers(floor, end.deed.dot)  # no floor passes what is not confirmed
-        if entry is not None and end.evicts and not collected and not covers(decode_edit(entry.raw).edit.context, end.deed.dot):
+        if entry is not None and end.cuts and not collected and not covers(decode_edit(entry.raw).edit.context, end.deed.dot):
             wanted[dot] = [key for key in entry.keys if is_config_key(key) or key == OVERRIDES]
     if not wanted:
         return {}

@@ -251,12 +251,16 @@ class Replica:
         if fell is not None:
             self._fallen[dot] = fell
             changed = (CONFIRMED_KEY, *(MEMBER_PREFIX + member.name for member in members))
-        if any(end.evicts for end in trust.ends[ends:]):
+        if any(end.evicts or (end.cuts and self._wrote_beside(edit)) for end in trust.ends[ends:]):
             changed = (*changed, *self._judge_anew())
         return changed
 
+    def _wrote_beside(self, edit: Edit) -> bool:
+        """Whether the log has another edit of the same owner that this one has not seen."""
+        return any(entry.dot != edit.dot and decode_edit(entry.raw).edit.owner == edit.owner for entry in self._log.after(edit.context))
+
     def _judge_anew(self) -> set[str]:
-        """An eviction came: let fall what it fells, and stand again what fell by an ending that falls now. Returns the keys that moved."""
+        """An ending came: let fall what it fells, and stand again what fell by an ending that falls now. Returns the keys that moved."""
         before, self._fallen, self.unknown_kinds = self._fallen, {}, 0
         keys: set[str] = set()
         for signed in self.edits():
@@ -332,7 +336,7 @@ class Replica:
         arrives.) While the log has an edit of an unknown kind nothing goes: what that edit means is not known. Nor while it
         is open what an eviction fells, or nobody has confirmed it.
         """
-        evictions = (end.deed.dot for end in self._authors.trust.holding() if end.evicts)
+        evictions = (end.deed.dot for end in self._authors.trust.holding() if end.cuts)
         if self.unknown_kinds or self.unconfirmed or not all(covers(stable, dot) for dot in evictions):
             return None
         return plan(self.fold, self._log, self._authors, self._voids, self._fallen, self.base or Base(), stable)

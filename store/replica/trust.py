@@ -4,7 +4,7 @@ Theory of operation. Whether an edit may be *kept* follows from its own past (`s
 *counts* follows from all endings that are here, so it may change when an eviction arrives. An edit falls
 
 1. if it has seen an ending of its author;
-2. if an eviction of its author has not seen it;
+2. if an eviction of its author, or the change of its key, has not seen it;
 3. if the edit that let its author in falls.
 
 Only endings that hold do that, and only those that have seen the level `TRUST`. An ending is an edit too, and holds unless it falls. Where
@@ -12,7 +12,8 @@ evictions would fell each other in a circle, that of the member with the oldest 
 edits, and needs only those that admit and end members, which are kept for ever.
 
 A member that changes its keys goes on as another actor (`store.replica.succession`). Its actors are one *line*: they have one standing,
-and who retires one of them retires all.
+and who retires one of them retires all. Two changes of one key do not fell each other: nothing tells the owner's from a thief's, so they
+stand as a conflict.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -32,6 +33,7 @@ class Deed(NamedTuple):
     dot: Dot
     context: Vector
     under: "Entrance | None"
+    succession: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -54,6 +56,11 @@ class End:
     strict: bool
     evicts: bool
 
+    @property
+    def cuts(self) -> bool:
+        """Whether what it has not seen falls too."""
+        return self.evicts or self.deed.succession
+
     def concerns(self, entrance: Entrance) -> bool:
         """Whether it ends who was let in so."""
         return entrance.member.actor == self.of.member.actor or (self.state is MemberState.RETIRED and entrance.line == self.of.line)
@@ -62,7 +69,8 @@ class End:
         """Whether this edit of the ended member falls, if the ending holds."""
         if not self.strict or deed.dot == self.deed.dot:
             return False
-        return covers(deed.context, self.deed.dot) or (self.evicts and not covers(self.deed.context, deed.dot))
+        cuts = self.evicts or (self.cuts and not deed.succession)
+        return covers(deed.context, self.deed.dot) or (cuts and not covers(self.deed.context, deed.dot))
 
 
 class Trust:
@@ -81,7 +89,7 @@ class Trust:
 
     def add(self, end: End) -> None:
         """Take an ending, after all that it has seen."""
-        if end.evicts:
+        if end.cuts:
             self._decided = None
         elif self._decided is not None:  # nothing here has seen it, so it decides nothing about the others
             self._decided[end.deed.dot] = self.cause(end.deed)

@@ -30,6 +30,24 @@ def test_a_member_goes_on_with_new_keys_and_the_old_one_writes_no_more(story, sc
     assert s.replica().registry.by_name["e"] == new and s.replica().fold.value("defaults") is None
 
 
+def test_what_the_old_key_dates_back_falls_and_no_host_follows_by_itself(story, scribe):
+    s = story(e="editor")
+    before = s.write("e", {"defaults": {"no_path_retry": "5"}})
+    new, changes = succession(scribe, "e", Role.EDITOR)
+    s.write("e", changes, before)
+    stolen = s.write("e", {"defaults": {"no_path_retry": "fail"}}, before)
+    replica = s.replica()
+    assert replica.fold.value("defaults") == {"no_path_retry": "5"} and replica.registry.by_name["e"] == new
+    assert replica.unconfirmed == {stolen.dot: ("defaults",)}
+
+
+def test_two_ways_from_one_key_stand_as_a_conflict(story, scribe):
+    s = story(e="editor")
+    s.write("e", succession(scribe, "e", Role.EDITOR)[1])
+    s.write("e", succession(scribe, "e", Role.EDITOR, "thief")[1])
+    assert "member/e" in s.replica().fold.conflicts and not s.replica().fallen
+
+
 def test_not_below_its_level_nor_with_the_key_of_another(story, scribe):
     for level, curve in ((2, ""), (3, scribe.member("f").curve_key)):
         s = story(level, o="observer")
