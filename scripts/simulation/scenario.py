@@ -4,14 +4,16 @@ from collections.abc import Callable, Iterable, Mapping
 
 from scripts.simulation.agreement import settle
 from scripts.simulation.checks.checker import Checker
+from scripts.simulation.world.disk import Disk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Cut, Shape
 from scripts.simulation.world.observer import Violation
+from scripts.simulation.world.rotation import Rotation
 from scripts.simulation.world.world import World
 from store.document import Options
 from store.health.matrix import Reporter
 from store.replica.edits import RESOLVE
-from store.replica.members import Role
+from store.replica.members import Member, Role
 
 LUN = "wwid/36005076801810523800000000000000"
 
@@ -110,6 +112,12 @@ class Scenario:
         self.world.start(twin)
         return twin.label
 
+    def relay(self, name: str, author: Member, changes: Mapping[str, Options | None], seen: Disk | None = None) -> None:
+        """It passes on an edit that was signed with the keys of `author`, and dated back to `seen`."""
+        self.kill(name)
+        self.world.smuggle(self[name], author, changes, seen)
+        self.start(name)
+
     def end(self, name: str) -> None:
         """Switch a machine off for ever."""
         self.world.destroy(self[name])
@@ -124,6 +132,13 @@ class Scenario:
         """Decide a conflict, naming all that is shown."""
         shown = self[name].running.replica.fold.siblings(key)
         self._made(name, self.world.edit(self[name], {key: value}, kind=RESOLVE, covers={key: tuple(s.dot for s in shown)}))
+
+    def rotate(self, name: str) -> Rotation:
+        """Change its keys, and wait until it runs with the new ones."""
+        rotation = Rotation(self.world, self[name])
+        self._made(name, rotation.request)
+        self.until(lambda: self[name].member == rotation.new, 5, f"{name} has new keys")
+        return rotation
 
     def refused(self, name: str, key: str, value: Options | None) -> str:
         """Write, and return the code with which it is refused."""

@@ -80,9 +80,9 @@ class Books(Observer):
     def _make(self, signed: SignedEdit, past: Known, author: str, asked: Asked | None = None) -> Made:
         return self.oracle.make(signed, past, author, asked.request if asked else 0, asked.named if asked else None)
 
-    def smuggled(self, machine: Machine, signed: SignedEdit) -> Known:
-        """Its author had seen all that is on this disk."""
-        self._make(signed, machine.disk.known, signed.edit.author)
+    def smuggled(self, machine: Machine, signed: SignedEdit, seen: Disk) -> Known:
+        """Its past is what its author admits to have seen."""
+        self._make(signed, seen.known, signed.edit.author)
         return self.persisting(machine, [signed])
 
     def asking(self, machine: Machine, event: LocalEdit) -> None:

@@ -3,6 +3,9 @@
 An edit falls if it has seen an ending of its author, if an eviction of its author has not seen it, or if the edit that let its author in
 falls. Only endings that have seen the third level do that, and only if they do not fall themselves. Of evictions that would fell each other
 that of the member with the older standing holds.
+
+A change of keys ends the old actor, and fells what it has not seen of it, but for another such change. A member keeps its standing through
+all its keys, and who retires one of its actors retires all.
 """
 
 from collections.abc import Iterator
@@ -20,6 +23,17 @@ class End(NamedTuple):
     made: Made
     actor: bytes
     evicts: bool
+    retires: bool
+
+    @property
+    def cuts(self) -> bool:
+        """Whether it takes back what it has not seen."""
+        return self.evicts or self.made.succession
+
+    def fells(self, made: Made) -> bool:
+        """Whether an edit of the ended member falls by it."""
+        unseen = not self.made.past & made.bit and not (self.made.succession and made.succession)
+        return made is not self.made and bool(made.past & self.made.bit or (self.cuts and unseen))
 
 
 class Endings:
@@ -31,6 +45,8 @@ class Endings:
         self._ends: list[End] = []
         self._admissions: dict[bytes, list[Made]] = {}
         self._ended: dict[bytes, Known] = {}
+        self._first: dict[bytes, bytes] = {}
+        """For an actor that came by a change of keys, the one that its member began with."""
         self.admins: set[bytes] = set()
 
     def note(self, made: Made, level: int) -> None:
@@ -44,25 +60,38 @@ class Endings:
                 admissions.append(made)
                 if value["role"] == "admin":
                     self.admins.add(actor)
-            if value["state"] != "joined":
-                self._ended[actor] = self._ended.get(actor, 0) | made.bit
-                if level >= FALLS_FROM:
-                    self._ends.append(End(made, actor, "evicted" in value))
-                    self.strict |= made.bit
+            if made.succession:
+                self._first[actor] = self._line(made.owner)
+                self._end(End(made, made.owner, evicts=False, retires=False), level)
+            elif value["state"] != "joined":
+                self._end(End(made, actor, "evicted" in value, value["state"] == "retired"), level)
+
+    def _end(self, end: End, level: int) -> None:
+        self._ended[end.actor] = self._ended.get(end.actor, 0) | end.made.bit
+        if level >= FALLS_FROM:
+            self._ends.append(end)
+            self.strict |= end.made.bit
+
+    def _line(self, actor: bytes) -> bytes:
+        return self._first.get(actor, actor)
+
+    def _against(self, actor: bytes) -> list[End]:
+        line = self._line(actor)
+        return [end for end in self._ends if end.actor == actor or (end.retires and self._line(end.actor) == line)]
 
     def out(self, actor: bytes, known: Known, fallen: Known) -> bool:
         """Whether an ending of the actor counts, or all that let it in fell."""
         admitted = known & sum(made.bit for made in self._admissions.get(actor, ()))
-        return bool(self._ended.get(actor, 0) & known & ~fallen or (admitted and not admitted & ~fallen))
+        ended = self._ended.get(actor, 0) | sum({end.made.bit for end in self._against(actor)})
+        return bool(ended & known & ~fallen or (admitted and not admitted & ~fallen))
 
     def felling(self, made: Made, among: Known) -> list[End]:
         """Those of these endings by which the edit falls if they hold."""
         return [
             end
             for link in (self._chain(made) if among else ())
-            for end in self._ends
-            if end.actor == link.owner and among & end.made.bit and end.made is not link
-            if link.past & end.made.bit or (end.evicts and not end.made.past & link.bit)
+            for end in self._against(link.owner)
+            if among & end.made.bit and end.fells(link)
         ]
 
     def holding(self, known: Known) -> Known:
@@ -87,7 +116,7 @@ class Endings:
     def _standing(self, made: Made) -> list[tuple[int, bytes, bytes]]:
         """How old the standing of its author is; the smaller, the older. Of those let in by one edit the smaller actor is the older."""
         chain = list(self._chain(made))[::-1]
-        return [(*by.rank, of.owner) for by, of in pairwise(chain[1:])]
+        return [(*by.rank, of.owner) for by, of in pairwise(chain[1:]) if not by.succession]
 
 
 def _reached(start: Made, foes: dict[Made, set[Made]]) -> set[Made]:

@@ -27,6 +27,8 @@ class Made:
     named: Mapping[str, frozenset[Dot]]
     request: int
     owner: bytes
+    succession: bool = False
+    """With it its owner goes on under other keys."""
 
     @property
     def bit(self) -> Known:

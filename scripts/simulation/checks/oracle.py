@@ -10,13 +10,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from weakref import WeakValueDictionary
 
-from scripts.simulation.checks.endings import Endings
+from scripts.simulation.checks.endings import FALLS_FROM, Endings
 from scripts.simulation.checks.made import Known, Made
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit
 
 LEVEL = "cluster/level"
 CONFIRMED = "cluster/fallen"
+REGISTRATION_BYTES = 2048
+"""From the third level on, a member that is no admin changes nothing by writing more of itself."""
 KEPT_FROM = 2
 """The level from which on a value stays in force beside a removal, for the keys whose loss takes something off the hosts."""
 
@@ -49,10 +51,15 @@ class Oracle:
         edit = signed.edit
         if named is None:
             named = {key: frozenset(Dot(*pair) for pair in pairs) for key, pairs in edit.covers.items()}
+        level, changes = self.level(past), edit.changes
+        own = (changes.get(f"member/{edit.author}") if level >= FALLS_FROM else None) or {}
+        if edit.owner not in self.endings.admins and len("".join((*own, *own.values())).encode()) > REGISTRATION_BYTES:
+            changes, own = {}, {}
+        follows = own.get("succeeds") == edit.owner.hex()
         made = Made(
-            len(self.edits), signed.dot, signed.raw, author, past, edit.lamport, edit.kind, edit.changes, named, request, edit.owner
+            len(self.edits), signed.dot, signed.raw, author, past, edit.lamport, edit.kind, changes, named, request, edit.owner, follows
         )
-        self.endings.note(made, self.level(past))
+        self.endings.note(made, level)
         self.edits.append(made)
         self.by_dot[made.dot] = made
         self.by_raw[made.raw] = made
@@ -135,15 +142,15 @@ class Oracle:
         return (known & self.endings.strict & ~held) | sum(made.bit for made in self.members(known) if self.endings.felling(made, held))
 
     def unconfirmed(self, state: State) -> set[str]:
-        """The sections that hosts must keep: an eviction took an edit of them back, and no admin who knew has confirmed or written them."""
+        """The sections that hosts must keep: an ending took an edit of them back, and no admin who knew has confirmed or written them."""
         counting, found = state.known & ~state.fallen, set()
         for made in self.members(state.fallen):
-            evictions = sum({end.made.bit for end in self.endings.felling(made, counting) if end.evicts})
-            if not evictions or made.past & evictions:
+            cuts = sum({end.made.bit for end in self.endings.felling(made, counting) if end.cuts})
+            if not cuts or made.past & cuts:
                 continue  # it never counted anywhere
             for key in made.changes:
                 words = (self.edits[n] for n in (*self.writers[key], *self.writers.get(CONFIRMED, ())) if counting >> n & 1)
-                if not any(word.owner in self.endings.admins and word.past & made.bit and word.past & evictions for word in words):
+                if not any(word.owner in self.endings.admins and word.past & made.bit and word.past & cuts for word in words):
                     found.add(key)
         return {key for key in found if not key.startswith(("member/", "cluster/"))}
 

@@ -6,10 +6,13 @@ A signature is a hash over the public key and the data: as quick as a hash, and 
 import hashlib
 from collections.abc import Mapping, Sequence
 
+import msgspec
+
 from store.document import Options
 from store.replica.authors import CLUSTER_KEY
 from store.replica.edits import Edit, SignedEdit, encode_body, frozen_changes, seal, session_actor
 from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
+from store.replica.succession import curve_key_of, possession, succession_value, successor_actor
 
 CLUSTER = "simulated"
 _BATCH = 64
@@ -37,6 +40,15 @@ def member(name: str, role: Role = Role.ADMIN, *, incarnation: int = 0) -> Membe
     curve = hashlib.sha256(b"curve " + seed.encode()).hexdigest()[:40]
     signing = hashlib.sha256(b"signing " + seed.encode()).digest()
     return Member(name, actor(seed), curve, signing, f"tcp://{name}:7946", role, MemberState.JOINED)
+
+
+def succession(old: Member, seed: bytes) -> tuple[Member, dict[str, Options]]:
+    """The member with new keys, and the changes with which it goes on so."""
+    edwards, signing = (hashlib.sha256(use + seed).digest() for use in (b"curve ", b"signing "))
+    curve = curve_key_of(edwards)
+    new = msgspec.structs.replace(old, actor=successor_actor(old.name, signing, curve), curve_key=curve, signing_key=signing)
+    proof = edwards + sign(edwards, possession(old.actor, new.actor))
+    return new, {MEMBER_PREFIX + old.name: succession_value(new, old.actor, proof)}
 
 
 def founding_log(members: Sequence[Member]) -> list[SignedEdit]:

@@ -61,8 +61,8 @@ class Observer:
     def cloned(self, machine: Machine) -> None:
         """So may this one, which there are two of from now on."""
 
-    def smuggled(self, machine: Machine, signed: SignedEdit) -> int:
-        """An edit that no engine made is put on its disk. Returns as `writing` does."""
+    def smuggled(self, machine: Machine, signed: SignedEdit, seen: Disk) -> int:
+        """An edit that no engine made, on top of `seen`, is put on its disk. Returns as `writing` does."""
         return 0
 
     def forgot(self, dot: Dot) -> None:

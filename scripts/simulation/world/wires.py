@@ -1,10 +1,10 @@
 """Connections between machines: made, refused, lost, and what happens to frames on them."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from gossip.events import Effect, Send, SendRefused
 from gossip.wire import codec
-from gossip.wire.messages import Hello
+from gossip.wire.messages import Hello, Message
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from scripts.simulation.world import seams
 from scripts.simulation.world.ground import Ground
@@ -109,6 +109,19 @@ class Wires:
             else:
                 self._launch(machine, link, frame, counted=False)
         return answers
+
+    def deliver(self, machine: Machine, old_key: str, key: str, messages: Sequence[Message]) -> None:
+        """As `gossip.wire.courier`: one short connection under a former key, of which the machine's own engine knows nothing."""
+        net = self._ground.net
+        for target in self._ground.by_key.get(key, ()):
+            for message in messages:
+                if (
+                    target.up
+                    and target.running.allowed(old_key)
+                    and not net.severs(machine.label, target.label)
+                    and net.random.random() >= net.loss
+                ):
+                    self._hear(target, Arrived(MessageReceived(old_key, *seams.encode(machine.running, message))))
 
     def _frame(self, machine: Machine, effect: Send) -> Frame:
         ground = self._ground

@@ -68,7 +68,7 @@ class World(Ground):
         """Start its process, as the agent starts: keys and guard are looked at, the epoch is durable before anything is sent."""
         assert machine.engine is None and not machine.gone
         disk, guard = machine.disk, machine.guard
-        replica = self._load(machine)
+        replica = self._load(disk)
         member = msgspec.structs.replace(machine.member, signing_key=foreign_key or machine.member.signing_key)
         if not seams.keys_pass(member, replica, machine.bootstrap):
             if not foreign_key:
@@ -100,8 +100,7 @@ class World(Ground):
         self.report(machine, machine.condition or {"36000": "healthy"})
         self._pump.plan_apply(machine)
 
-    def _load(self, machine: Machine) -> Replica:
-        disk = machine.disk
+    def _load(self, disk: Disk) -> Replica:
         if disk.pristine and hasattr(self._prepared, "copy"):
             copied: Replica = self._prepared.copy()
             return copied
@@ -198,11 +197,15 @@ class World(Ground):
         self.happened["database wiped"] += 1
         self.observer.replaced(machine, before)
 
-    def smuggle(self, relay: Machine, author: Member, changes: Mapping[str, Options | None]) -> None:
-        """While its process is down, put an edit of another member in its log, on top of all that is there: it will pass that on."""
+    def smuggle(self, relay: Machine, author: Member, changes: Mapping[str, Options | None], seen: Disk | None = None) -> None:
+        """While its process is down, put an edit of another member in its log: it will pass that on.
+
+        It stands on all that is there, or is dated back to an older disk, `seen`.
+        """
         assert relay.engine is None
-        signed = forge.made_up(author, changes, self._load(relay).fold.clock, self.random.randbytes(16))
-        relay.disk.known = self.observer.smuggled(relay, signed)
+        seen = seen or relay.disk
+        signed = forge.made_up(author, changes, self._load(seen).fold.clock, self.random.randbytes(16))
+        relay.disk.known = self.observer.smuggled(relay, signed, seen)
         relay.disk.append({signed.dot: signed.raw})
         self.happened["traitor's edit relayed"] += 1
 

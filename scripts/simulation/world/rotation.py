@@ -1,0 +1,55 @@
+"""A model of a planned change of keys: the steps of `agent.cluster.rekeying`, in virtual time."""
+
+from gossip.wire import codec
+from gossip.wire.messages import Delta, Hello
+from scripts.simulation.world import forge
+from scripts.simulation.world.machine import Machine
+from scripts.simulation.world.world import World
+from store.replica.clocks import covers
+
+LOOK_MS = 500
+
+
+class Rotation:
+    """One change, begun at once. It outlives the machine's process, as the file beside the keys does."""
+
+    def __init__(self, world: World, machine: Machine) -> None:
+        self._world = world
+        self._machine = machine
+        self.old = machine.member
+        self.new, changes = forge.succession(self.old, world.random.randbytes(16))
+        self.settled = False
+        """Every member has the new keys."""
+        self.request = world.edit(machine, changes)
+        world.at(world.now + world.random.randint(1, 40), self._look)
+
+    def _look(self) -> None:
+        machine = self._machine
+        if machine.gone or self.settled or machine.member not in (self.old, self.new):
+            return
+        self._world.at(self._world.now + LOOK_MS, self._look)
+        if machine.up and machine.running.replica.knows(self.new.actor):
+            if machine.member == self.old:
+                self._start_anew()
+            else:
+                self._show_the_way()
+
+    def _start_anew(self) -> None:
+        world, machine = self._world, self._machine
+        world.crash(machine)
+        world.by_key[self.old.curve_key].remove(machine)
+        world.by_key[self.new.curve_key] = [machine]
+        machine.member = self.new
+        machine.guard.least = machine.guard.ceiling = 0
+        world.start(machine)
+
+    def _show_the_way(self) -> None:
+        engine, old = self._machine.running, self.old
+        dot = engine.replica.authors[self.new.actor][0].by
+        lacking = [member for member in engine.replica.registry.active if not covers(engine.clock_of(member.name) or {}, dot)]
+        self.settled = not lacking
+        hello = Hello(forge.CLUSTER, old.name, old.actor, codec.VERSION_MIN, codec.VERSION_MAX, engine.identity.boot_nonce)
+        way = Delta(edits=(engine.replica.raw(dot) or b"",))
+        for member in lacking:
+            if not engine.connected(member.name):
+                self._world.wires.deliver(self._machine, old.curve_key, member.curve_key, (hello, way))
