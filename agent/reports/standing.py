@@ -1,6 +1,6 @@
 """What holds of this node's membership, identity and configuration until somebody acts, or time heals it."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from agent.cluster.admins import admins
 from agent.edits.edit_view import short
@@ -26,7 +26,7 @@ from store.codes.entry import Code, Severity
 from store.codes.files import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.finding import Finding, finding
 from store.codes.table import TABLE, advice
-from store.codes.trust import EDITS_DAMAGED, EDITS_FELL, KEY_UNSIGNED, NO_ADMIN, SPLIT
+from store.codes.trust import EDITS_DAMAGED, EDITS_FELL, KEY_UNSIGNED, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.errors import listed
 from store.replica import level
 from store.replica.members import MemberState
@@ -94,6 +94,19 @@ def _trust(node: Node) -> Iterator[Finding]:
         )
     if not admins(engine):
         yield finding(NO_ADMIN)
+    yield from _names_alike(member.name for member in engine.replica.registry.active)
+
+
+def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
+    """A sponsor refuses such a name; two that do not hear each other cannot."""
+    spellings: dict[str, list[str]] = {}
+    for name in names:
+        spellings.setdefault(name.lower(), []).append(name)
+    entry, retire = TABLE[NAMES_ALIKE], "`pathmesh member retire {}`".format
+    for alike in spellings.values():
+        if len(alike) > 1:
+            choice = " or ".join(map(retire, alike[:_NAMED]))
+            yield finding(NAMES_ALIKE, f"{entry.words}: {_named(alike)}", entry.hint.replace(retire("NODE"), choice))
 
 
 def _places(node: Node) -> str:

@@ -39,6 +39,13 @@ NO_ADMIN = TRUST.code(
     "kein Mitglied ist Admin: niemand kann beitreten oder entlassen werden",
     "with three members or more: `pathmesh member promote`; with fewer, stop the agent, then `pathmesh cluster anew`",
 )
+NAMES_ALIKE = TRUST.code(
+    "names-alike",
+    WARNING,
+    "names of members differ only in upper and lower case, so as host names they are the same",
+    "Namen von Mitgliedern unterscheiden sich nur in Groß- und Kleinschreibung, als Hostnamen sind sie also gleich",
+    "keep one of them: `pathmesh member retire NODE` on an admin node that stays; who is retired can join anew under another name",
+)
 EDITS_DAMAGED = TRUST.code(
     "edits-damaged",
     ERROR,
