@@ -22,7 +22,7 @@ import uvloop
 from agent.access.logins import Logins
 from agent.api.app import make_app
 from agent.api.connections import local_protocol
-from agent.api.server import LocalServer, bind_socket, make_server
+from agent.api.server import LocalServer, make_server
 from agent.cluster.address import OwnAddress
 from agent.cluster.departure import META, Departure
 from agent.cluster.endings import Endings
@@ -40,6 +40,7 @@ from agent.events.alarms import Alarms
 from agent.events.log import EventLog
 from agent.events.sources import EventSources
 from agent.host.loops import Host
+from agent.listeners import Listeners
 from agent.node import Node
 from agent.picture.picture import Picture
 from agent.picture.skew import ClockSkew
@@ -84,14 +85,15 @@ async def _main(settings: Settings) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
-    while not stopping.is_set():
-        await _serve(settings, stopping)
-        gc.unfreeze()
+    with contextlib.closing(Listeners(settings.api)) as listeners:
+        while not stopping.is_set():
+            await _serve(settings, listeners, stopping)
+            gc.unfreeze()
 
 
-async def _serve(settings: Settings, stopping: asyncio.Event) -> None:
+async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Event) -> None:
     """Until the agent is to stop, or to go on with new keys."""
-    async with opened(settings) as (node, server, local_socket, page, keeper):
+    async with opened(settings, listeners) as (node, server, local_socket, page, keeper):
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
@@ -114,6 +116,7 @@ async def _serve(settings: Settings, stopping: asyncio.Event) -> None:
                 await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
                 if stopping.is_set():
                     notify("STOPPING=1")
+                    listeners.close()
                 log.info("stopping" if stopping.is_set() else "starting again with new keys")
                 server.finish()
                 if page is not None:
@@ -138,8 +141,8 @@ class RunningAgent(NamedTuple):
 
 
 @contextlib.asynccontextmanager
-async def opened(settings: Settings) -> AsyncIterator[RunningAgent]:
-    """Everything open, in order; closed in the opposite order."""
+async def opened(settings: Settings, listeners: Listeners | None = None) -> AsyncIterator[RunningAgent]:
+    """Everything open, in order; closed in the opposite order. `listeners` that are given stay open."""
     async with contextlib.AsyncExitStack() as stack:
         state = await open_state(settings)
         birth, keys, database, guard = state.birth, state.keys, state.database, state.keeper
@@ -170,8 +173,9 @@ async def opened(settings: Settings) -> AsyncIterator[RunningAgent]:
         for notice in state.notices:
             alarms.raise_alarm(*notice)
 
-        local_socket = bind_socket(settings.api)
-        stack.callback(_remove_socket, local_socket, settings)
+        if listeners is None:
+            listeners = stack.enter_context(contextlib.closing(Listeners(settings.api)))
+        local_socket = stack.enter_context(listeners.local())
 
         def received(event: TransportEvent) -> None:
             runner.dispatch(event)
@@ -232,7 +236,7 @@ async def opened(settings: Settings) -> AsyncIterator[RunningAgent]:
         server = make_server(api, events.end_streams, protocol=local_protocol(settings.api.admin_group))
         page = None
         if logins.listen is not None:
-            page = PageService(logins.listen, logins, WebApp(logins, api, page_files()), events.end_streams)
+            page = PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), events.end_streams)
         sources.started()
         await events.save()
         last_words.callback(sources.stopped)
@@ -259,9 +263,3 @@ def _streams(rows: dict[str, bytes]) -> dict[str, HealthStream]:
         except ValueError as fault:
             log.warning("health row dropped", node=node, why=str(fault))
     return streams
-
-
-def _remove_socket(local_socket: socket.socket, settings: Settings) -> None:
-    local_socket.close()
-    with contextlib.suppress(OSError):
-        settings.api.socket.unlink()

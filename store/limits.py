@@ -74,6 +74,7 @@ LIMITS: dict[str, Limit] = {
     "api_clients": Limit(64, "connections", "for root, for writers and for readers each; a user gets half of what others leave", "503"),
     "api_refused": Limit(16, "connections", "refused clients that may still send their request", "the oldest is closed"),
     "catch_up_ms": Limit(2000, "ms", "so long after a start requests wait for edits that the node missed", "answered without them"),
+    "last_request_ms": Limit(500, "ms", "at a stop or a change of keys, for clients that have connected and not asked yet", "closed"),
     "request_head_bytes": Limit(64 * KIB, "bytes", "what of a request is not its body", "the connection is closed"),
     "request_head_seconds": Limit(10, "seconds", "from a connection's start or a request's first byte to its whole head", "closed"),
     "request_bytes": Limit(MIB, "bytes", "an ordinary request", "413"),

@@ -7,6 +7,7 @@ import socket
 import stat
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import cast
 
 import uvicorn
 from starlette.types import ASGIApp
@@ -81,6 +82,27 @@ class LocalServer(uvicorn.Server):
     async def main_loop(self) -> None:
         """Wait for `finish` instead of waking ten times a second: there is no date header to renew and no limit of requests."""
         await self._finished.wait()
+
+    async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
+        """Accept nobody more, and let those that have just connected ask: uvicorn would hang up on them."""
+        for server in self.servers:
+            server.close()
+        await asyncio.sleep(0)  # who was accepted in this turn of the loop is a connection in the next
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(limit("last_request_ms") / 1000):
+                await asyncio.gather(
+                    *(self._last_request(each) for each in self.server_state.connections if isinstance(each, PatientProtocol))
+                )
+        await super().shutdown(sockets)
+
+    @staticmethod
+    async def _last_request(connection: PatientProtocol) -> None:
+        """Once the connection has brought a request, let it bring no other."""
+        while not connection.transport.is_closing():
+            if cast(object, connection.cycle) is not None:
+                connection.shutdown()
+                return
+            await asyncio.sleep(0.01)
 
     def finish(self) -> None:
         """End serving: open requests get `timeout_graceful_shutdown` to end."""

@@ -20,11 +20,23 @@ AGAIN_SECONDS = 10.0
 log = structlog.get_logger("web")
 
 
-class PageService:
-    """Serves `app` at `listen` (`HOST:PORT`); `finishing` ends answers without end."""
+def bind_port(listen: str) -> socket.socket:
+    """Listen at `HOST:PORT`. Raises OSError."""
+    host, _, port = listen.rpartition(":")
+    host = host.strip("[]")
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    bound = socket.create_server((host, int(port)), family=family, backlog=limit("api_clients"))
+    bound.setblocking(False)
+    return bound
 
-    def __init__(self, listen: str, logins: Logins, app: ASGIApp, finishing: Callable[[], None]) -> None:
-        self._listen, self._logins = listen, logins
+
+class PageService:
+    """Serves `app` at `listen` (`HOST:PORT`), on the socket that `port` gives for it; `finishing` ends answers without end."""
+
+    def __init__(
+        self, listen: str, port: Callable[[str], socket.socket], logins: Logins, app: ASGIApp, finishing: Callable[[], None]
+    ) -> None:
+        self._listen, self._port, self._logins = listen, port, logins
         self._app, self._finishing = app, finishing
         self._server: LocalServer | None = None
         self._finished = asyncio.Event()
@@ -48,17 +60,13 @@ class PageService:
             self._server.finish()
 
     def _bind(self) -> socket.socket | None:
-        host, _, port = self._listen.rpartition(":")
-        host = host.strip("[]")
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
         try:
-            bound = socket.create_server((host, int(port)), family=family, backlog=limit("api_clients"))
+            bound = self._port(self._listen)
         except OSError as fault:
             if not self._logins.fault:
                 log.warning("the web page is not served", address=self._listen, why=os.strerror(fault.errno or 0))
             self._logins.fault = f"web.listen {self._listen}: {os.strerror(fault.errno or 0)}: the web page is not served"
             return None
-        bound.setblocking(False)
         self._logins.fault = ""
         return bound
 
