@@ -13,7 +13,7 @@ edits, and needs only those that admit and end members, which are kept for ever.
 
 A member that changes its keys goes on as another actor (`store.replica.succession`). Its actors are one *line*: they have one standing,
 and who retires one of them retires all. Two changes of one key do not fell each other: nothing tells the owner's from a thief's, so they
-stand as a conflict.
+stand as a conflict, and what either has seen stays.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -128,8 +128,16 @@ class Trust:
     def _threats(self, deed: Deed) -> Iterator[End]:
         """The endings by which the edit falls if they hold."""
         while deed.under is not None:
-            yield from (end for end in self.against(deed.under) if end.fells(deed))
+            yield from (end for end in self.against(deed.under) if end.fells(deed) and not self._spared(deed, end))
             deed = deed.under.deed
+
+    def _spared(self, deed: Deed, end: End) -> bool:
+        """Whether `end` changes a key beside the edit, and another change of that key, which no ending threatens, has seen the edit."""
+        if not end.deed.succession or covers(deed.context, end.deed.dot):
+            return False
+        ends = list(self.against(end.of))
+        seen_by = (other.deed for other in ends if other.deed.succession and covers(other.deed.context, deed.dot))
+        return any(not any(other.fells(change) for other in ends) for change in seen_by)
 
     def _decide(self) -> dict[Dot, End | None]:
         ends = {end.deed.dot: end for end in sorted(self.ends, key=_gravest_first, reverse=True)}
@@ -152,8 +160,8 @@ def _gravest_first(end: End) -> tuple[bool, bool, Dot]:
     return (not end.evicts, end.state is not MemberState.RETIRED, end.deed.dot)
 
 
-def _oldest_first(end: End) -> tuple[Seniority, Dot]:
-    return (end.deed.under.seniority if end.deed.under is not None else (), end.deed.dot)
+def _oldest_first(end: End) -> tuple[Seniority, bool, Dot]:
+    return (end.deed.under.seniority if end.deed.under is not None else (), not end.deed.succession, end.deed.dot)
 
 
 def _circles(dot: Dot, threats: Mapping[Dot, set[Dot]]) -> bool:

@@ -126,6 +126,7 @@ def test_who_had_the_old_keys_edit_first_keeps_its_host_until_an_admin_confirms(
 
 def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story: Scenario) -> None:
     before, others = story["n4"].disk.copy(), ["n1", "n2", "n4"]
+    story.write("n3", A + "0", GOOD)
     rotation = story.rotate("n3")
     story.until(lambda: rotation.settled, 20, "all have the new keys")
     thief, changes = forge.succession(rotation.old, b"thief")
@@ -134,7 +135,7 @@ def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story:
     story.world.edit(story["n1"], ending(rotation.new, evicted=True))
     story.relay("n4", thief, {A: BAD})
     agree(story, others)
-    assert story.value("n4", A) == GOOD
+    assert story.value("n4", A) == story.value("n4", A + "0") == GOOD
 
 
 def oversized(story: Scenario) -> None:

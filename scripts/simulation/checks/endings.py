@@ -4,8 +4,8 @@ An edit falls if it has seen an ending of its author, if an eviction of its auth
 falls. Only endings that have seen the third level do that, and only if they do not fall themselves. Of evictions that would fell each other
 that of the member with the older standing holds.
 
-A change of keys ends the old actor, and fells what it has not seen of it, but for another such change. A member keeps its standing through
-all its keys, and who retires one of its actors retires all.
+A change of keys ends the old actor, and fells what it has not seen of it, but for another such change, and what that has seen if no
+ending is against it. A member keeps its standing through all its keys, and who retires one of its actors retires all.
 """
 
 from collections.abc import Iterator
@@ -85,19 +85,25 @@ class Endings:
         ended = self._ended.get(actor, 0) | sum({end.made.bit for end in self._against(actor)})
         return bool(ended & known & ~fallen or (admitted and not admitted & ~fallen))
 
-    def felling(self, made: Made, among: Known) -> list[End]:
+    def felling(self, made: Made, among: Known, known: Known) -> list[End]:
         """Those of these endings by which the edit falls if they hold."""
         return [
             end
             for link in (self._chain(made) if among else ())
             for end in self._against(link.owner)
-            if among & end.made.bit and end.fells(link)
+            if among & end.made.bit and end.fells(link) and not self._kept(link, end, known)
         ]
+
+    def _kept(self, made: Made, end: End, known: Known) -> bool:
+        if not end.made.succession or made.past & end.made.bit:
+            return False
+        here = [other for other in self._against(made.owner) if known & other.made.bit]
+        return any(one.made.succession and one.made.past & made.bit and not any(two.fells(one.made) for two in here) for one in here)
 
     def holding(self, known: Known) -> Known:
         """The endings in a set that let edits fall, and do not fall."""
-        ends = sorted((end.made for end in self._ends if known & end.made.bit), key=self._standing)
-        foes = {made: {end.made for end in self.felling(made, known)} for made in ends}
+        ends = sorted((end.made for end in self._ends if known & end.made.bit), key=lambda m: (self._standing(m), not m.succession))
+        foes = {made: {end.made for end in self.felling(made, known, known)} for made in ends}
         held, lost = 0, set[Made]()
         while foes := {made: found - lost for made, found in foes.items() if made not in lost}:
             reach = {made: _reached(made, foes) for made in foes}

@@ -123,7 +123,7 @@ class Oracle:
         found = self._states.get(known)
         if found is None:
             siblings, fallen = dict(state.siblings), state.fallen
-            if self.endings.felling(made, self.endings.strict & known & ~fallen):
+            if self.endings.felling(made, self.endings.strict & known & ~fallen, known):
                 fallen |= made.bit
             elif made.kind in (CHANGE, RESOLVE, LATE):
                 for key in made.changes:
@@ -139,13 +139,15 @@ class Oracle:
         held = self.endings.holding(known)
         if not held:
             return 0
-        return (known & self.endings.strict & ~held) | sum(made.bit for made in self.members(known) if self.endings.felling(made, held))
+        return (known & self.endings.strict & ~held) | sum(
+            made.bit for made in self.members(known) if self.endings.felling(made, held, known)
+        )
 
     def unconfirmed(self, state: State) -> set[str]:
         """The sections that hosts must keep: an ending took an edit of them back, and no admin who knew has confirmed or written them."""
         counting, found = state.known & ~state.fallen, set()
         for made in self.members(state.fallen):
-            cuts = sum({end.made.bit for end in self.endings.felling(made, counting) if end.cuts})
+            cuts = sum({end.made.bit for end in self.endings.felling(made, counting, state.known) if end.cuts})
             if not cuts or made.past & cuts:
                 continue  # it never counted anywhere
             for key in made.changes:

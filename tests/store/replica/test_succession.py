@@ -41,11 +41,28 @@ def test_what_the_old_key_dates_back_falls_and_no_host_follows_by_itself(story, 
     assert replica.unconfirmed == {stolen.dot: ("defaults",)}
 
 
-def test_two_ways_from_one_key_stand_as_a_conflict(story, scribe):
+def test_two_ways_from_one_key_stand_as_a_conflict_and_keep_what_either_has_seen(story, scribe):
     s = story(e="editor")
-    s.write("e", succession(scribe, "e", Role.EDITOR)[1])
+    s.write("e", succession(scribe, "e", Role.EDITOR)[1], s.write("e", {"defaults": {}}))
     s.write("e", succession(scribe, "e", Role.EDITOR, "thief")[1])
     assert "member/e" in s.replica().fold.conflicts and not s.replica().fallen
+
+
+def test_a_change_that_falls_keeps_nothing(story, scribe):
+    s = story(e="editor")
+    changed, stolen = s.write("e", succession(scribe, "e", Role.EDITOR)[1]), s.write("e", {"defaults": {}})
+    s.end("f", "e", changed, stolen)
+    s.write("e", succession(scribe, "e", Role.EDITOR, "thief")[1], stolen)
+    assert s.replica().fold.value("defaults") is None
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_an_old_key_cannot_say_that_it_leaked(story, scribe, order):
+    s = story(a="admin")
+    (new, changes), (thief, _) = succession(scribe, "a", Role.ADMIN), succession(scribe, "a", Role.ADMIN, "thief")
+    for each in (changes, {"member/a": replacement_value(thief, scribe.actor("a"))})[::order]:
+        s.write("a", each)
+    assert s.replica().registry.by_name["a"] == new
 
 
 def test_not_below_its_level_nor_with_the_key_of_another(story, scribe):
