@@ -34,6 +34,9 @@ LOOK_EVERY_MS = 10_000
 REPAIR_EVERY_MS = 10_000
 DISTRUST_MS = 30_000
 """After a transfer that led to nothing the same peer is not asked for another so soon."""
+CHECK_PAUSE_MS = 30_000
+CHECK_PAUSE_MAX_MS = 3_600_000
+"""Between two checks of all stored signatures. For the peer that caused one which found nothing, the pause doubles."""
 
 
 class Upkeep:
@@ -62,6 +65,10 @@ class Upkeep:
         self._server = BulkServer(lambda: make_snapshot(state.replica), state.counters)
         self._repair = Repair(lambda: state.replica, state.counters)
         self._repair_due = self._check_due = now_ms
+        self._unchecked: set[str] = set()
+        """The peers that began to differ since the stored signatures were last checked."""
+        self._vain_checks: dict[str, tuple[int, int]] = {}
+        """By peer: when it last caused a check that found nothing, and the pause after that."""
         self._agreed: set[str] = set()
         """The peers that have shown this node's state at its present clock. While there are any, who differs is the odd one out."""
         self._agreed_clock = b""
@@ -301,6 +308,20 @@ class Upkeep:
         self._state.counters.update(["edits_damaged"] * len(found))
         return bool(found)
 
+    def _check_for(self, name: str, now_ms: int) -> bool:
+        """Look for damage because this peer differs, unless it is too soon; whether any was found."""
+        last, pause = self._vain_checks.get(name, (now_ms, 0))
+        if self.busy or now_ms < max(self._check_due, last + pause):
+            return False
+        self._check_due = now_ms + CHECK_PAUSE_MS
+        self._unchecked.clear()
+        if self._find_damage():
+            self._vain_checks.clear()
+            return True
+        self._vain_checks[name] = (now_ms, min(2 * pause or CHECK_PAUSE_MS, CHECK_PAUSE_MAX_MS))
+        self._vain_checks = {peer: vain for peer, vain in self._vain_checks.items() if now_ms - vain[0] < 2 * CHECK_PAUSE_MAX_MS}
+        return False
+
     def _mend(self, now_ms: int) -> None:
         """Fetch the state of a peer that has the damaged edits; of any, once all have shown that none has them."""
         state = self._state
@@ -333,10 +354,10 @@ class Upkeep:
             return
         self._agreed.discard(peer.name)
         if peer.name not in self.diverged:
-            if now_ms >= self._check_due and not self.busy:
-                self._check_due = now_ms + DISTRUST_MS
-                if self._find_damage():
-                    return
+            self._unchecked.add(peer.name)
+        if peer.name in self._unchecked and self._check_for(peer.name, now_ms):
+            return
+        if peer.name not in self.diverged:
             self.diverged.add(peer.name)
             self._state.counters["divergences"] += 1
             self._state.alarm(DIVERGED, f"this node and {peer.name} have the same edits and different states")
@@ -387,5 +408,6 @@ class Upkeep:
     def agree(self, name: str) -> None:
         """The peer has this node's state, or is no member any more."""
         self.diverged.discard(name)
+        self._unchecked.discard(name)
         if not self.diverged:
             self.frozen = frozenset()

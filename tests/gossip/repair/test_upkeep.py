@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from gossip.events import Alarm, Rebase, Send
-from gossip.repair.upkeep import DISTRUST_MS, LOOK_EVERY_MS, REPAIR_EVERY_MS
+from gossip.repair.upkeep import CHECK_PAUSE_MS, DISTRUST_MS, LOOK_EVERY_MS, REPAIR_EVERY_MS
 from gossip.stability import clock_hash
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
 from store.replica.base import decode_base
@@ -286,6 +286,35 @@ def test_another_state_is_told_once_and_looked_into_now_and_then(parts: Make) ->
     assert not p.effects()
     p.upkeep.compare(other, b"p" * 32, p.now + REPAIR_EVERY_MS)
     assert p.upkeep.diverged == {"n2", "n3"} and [names for names, _ in p.sent(Ranges)] == [("n3",)]
+
+
+def checks_of(p: Any, monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """The seconds from now at which all signatures are checked."""
+    seconds: list[int] = []
+    start = p.now
+    monkeypatch.setattr(p.upkeep, "_find_damage", lambda: seconds.append((p.now - start) // 1000))
+    return seconds
+
+
+def test_a_peer_that_differs_by_turns_causes_ever_fewer_checks_and_delays_nobodys(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    p = parts("n2", "n3")
+    peer, other, checks = p.open("n2"), p.open("n3"), checks_of(p, monkeypatch)
+    for _ in range(250):
+        p.upkeep.compare(peer, b"o" * 32, p.now)
+        p.upkeep.compare(peer, p.state.replica.fold.state_hash, p.now)
+        p.now += CHECK_PAUSE_MS
+    p.upkeep.compare(other, b"o" * 32, p.now)
+    assert checks == [0, 30, 90, 210, 450, 930, 1890, 3810, 7410, 7500]
+
+
+def test_a_check_that_was_too_soon_is_made_later_and_once(parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    p = parts("n2", "n3")
+    peers, checks = (p.open("n2"), p.open("n3")), checks_of(p, monkeypatch)
+    for _ in range(5):
+        for peer in peers:
+            p.upkeep.compare(peer, b"o" * 32, p.now)
+        p.now += CHECK_PAUSE_MS
+    assert checks == [0, 30]
 
 
 def damaged(scribe: Any, parts: Make) -> tuple[Any, Any]:
