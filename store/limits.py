@@ -42,7 +42,12 @@ LIMITS: dict[str, Limit] = {
         "what came through one connection and was not read; an honest peer's answers are a third of it",
         "connection shut; the peer connects anew",
     ),
-    "all_unread_bytes": Limit(256 * MIB, "bytes", "the same, of all open connections", "the key with the most loses its fullest one"),
+    "all_unread_bytes": Limit(
+        256 * MIB,
+        "bytes",
+        "the same, of all connections, closed ones too",
+        "the key with the most loses its fullest one, with its messages",
+    ),
     "key_connections": Limit(4, "connections", "of one key to the mesh port; a node needs one, and dead ones linger", "the oldest is shut"),
     "message_bytes": Limit(256 * KIB, "bytes", "a decoded message of an ordinary class", "dropped", "messages_oversized"),
     "bulk_message_bytes": Limit(MIB, "bytes", "a decoded message of a bulk class", "dropped", "messages_oversized"),

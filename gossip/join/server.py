@@ -70,7 +70,7 @@ class JoinServer:
         self.dropped = 0
         """Requests of more than one frame, and answers whose asker was gone."""
         self._context = make_context()
-        self._authenticator = Authenticator(self._context, ZAP_DOMAIN, lambda _key: self._handshakes.take())
+        self._authenticator = Authenticator(self._context, ZAP_DOMAIN, lambda key, _address: key if self._handshakes.take() else None)
         self._router = self._context.socket(zmq.ROUTER)
         try:
             self._router.set(zmq.MAXMSGSIZE, REQUEST_MAX_BYTES)

@@ -49,7 +49,7 @@ _FRAME_BYTES = limit("frame_bytes")
 
 
 def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
-    """The options that every mesh socket has, the ROUTER too."""
+    """The options that every mesh socket has, the listening one too."""
     socket.linger = 0
     socket.set(zmq.MAXMSGSIZE, _FRAME_BYTES + CURVE_OVERHEAD_BYTES)
     socket.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))

@@ -11,9 +11,8 @@ import os
 import resource
 import socket
 import struct
-from collections import Counter
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 import zmq
 from zmq.utils import z85
@@ -24,7 +23,7 @@ from store.errors import UnavailableError, UsageError
 from store.limits import limit, web_connections
 
 SOCKETS_PER_PEER = 3  # the DEALER and both ends of its monitor
-DESCRIPTORS_PER_PEER = 5  # one for each of those, and the TCP connections in both directions
+DESCRIPTORS_PER_PEER = 6  # one for each of those, the TCP connections in both directions, and the guard's of the inbound one
 DESCRIPTORS_ELSEWHERE = 192 + 3 * limit("api_clients") + limit("api_refused") + web_connections()
 """Database, sysfs reads, libzmq's own; the local socket's three ranks of users; the web page."""
 
@@ -37,9 +36,8 @@ KEEPALIVE_INTERVAL_SECONDS = 2
 KEEPALIVE_COUNT = 3
 
 GUARD_INTERVAL_SECONDS = 0.1
-GUARD_LOOKS = 128
-"""Connections that are looked at each time, in turn; one look costs some 4 µs."""
-_TCP_BYTES_RECEIVED = 128  # offset of tcpi_bytes_received in struct tcp_info (linux/tcp.h, since 4.1)
+CONNECTION_EVENTS = zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CLOSED
+_TCP_INFO = struct.Struct("=128xQ64xQQ")  # linux/tcp.h: tcpi_bytes_received (since 4.1), tcpi_bytes_sent and _retrans (since 4.19)
 
 _monitor_numbers = itertools.count()
 
@@ -95,7 +93,7 @@ async def resolve(endpoint: Endpoint, attempt: int = 0) -> Endpoint:
 
 
 def bind_curve_server(router: zmq.Socket[bytes], listen: str, *, public: str, secret: str, domain: str, setting: str) -> str:
-    """Make `router` a CURVE server at `listen` and return the endpoint it really has. It needs a `ConnectionGuard`: its queue has no mark.
+    """Make `router` a CURVE server at `listen` and return the endpoint it really has. It needs a guard: its queue has no mark.
 
     `setting` is named in the error: UnavailableError `address-in-use`, `address-not-available` or `address-not-allowed`.
     """
@@ -140,12 +138,13 @@ class Authenticator:
     """Answers libzmq's question, once a handshake, whether a client's key may connect (ZAP, ZeroMQ RFC 27).
 
     pyzmq's own authenticator is not used: it answers from a task that ends for good at the first error, goes through `zmq.asyncio`,
-    and logs for every stranger. This one answers on the spot, in the loop's callback, with the key as `User-Id`.
+    and logs for every stranger. This one answers on the spot, in the loop's callback.
+    `admit(key, address)` gives the `User-Id` of the connection's messages, or None to refuse it.
     """
 
-    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], domain: str, allowed: Callable[[str], bool]) -> None:
+    def __init__(self, context: zmq.Context[zmq.Socket[bytes]], domain: str, admit: Callable[[str, str], str | None]) -> None:
         self._domain = domain.encode()
-        self._allowed = allowed
+        self._admit = admit
         self._loop = asyncio.get_running_loop()
         # ROUTER, not REP: a request that could not be answered must not block the ones behind it.
         self._socket = context.socket(zmq.ROUTER)
@@ -170,15 +169,15 @@ class Authenticator:
         # Frames: our return address, empty, version, request id, domain, address, routing id, mechanism, credentials.
         if len(request) < 4:
             return
-        key = self._admitted(request)
-        status, text = (b"200", b"OK") if key else (b"400", b"not allowed")
-        self._socket.send_multipart([request[0], b"", b"1.0", request[3], status, text, key or b"", b""], zmq.NOBLOCK)
+        user = self._admitted(request)
+        status, text = (b"200", b"OK") if user else (b"400", b"not allowed")
+        self._socket.send_multipart([request[0], b"", b"1.0", request[3], status, text, user or b"", b""], zmq.NOBLOCK)
 
     def _admitted(self, request: list[bytes]) -> bytes | None:
         if len(request) != 9 or request[4] != self._domain or request[7] != b"CURVE" or len(request[8]) != 32:
             return None
-        key: bytes = z85.encode(request[8])
-        return key if self._allowed(key.decode()) else None
+        user = self._admit(z85.encode(request[8]).decode(), request[5].decode(errors="replace"))
+        return user.encode() if user else None
 
 
 class Monitor:
@@ -197,9 +196,9 @@ class Monitor:
         self._socket.rcvhwm = 0
         self._socket.connect(address)
         self._descriptor: int = self._socket.FD
-        self._loop.add_reader(self._descriptor, self._read_all)
+        self._loop.add_reader(self._descriptor, self.read_all)
         # libzmq signals only a reader that has once found nothing.
-        self._loop.call_soon(self._read_all)
+        self._loop.call_soon(self.read_all)
 
     def close(self) -> None:
         """Stop; to be called before the watched socket is closed. May be called from within `on_event`."""
@@ -209,7 +208,8 @@ class Monitor:
             self._watched.disable_monitor()
             self._socket.close()
 
-    def _read_all(self) -> None:
+    def read_all(self) -> None:
+        """Tell now what has happened so far."""
         while not self._closed:
             try:
                 event, _endpoint = self._socket.recv_multipart(zmq.NOBLOCK)
@@ -218,70 +218,26 @@ class Monitor:
             self._on_event(*struct.unpack("=Hi", event))
 
 
-@dataclass(slots=True)
-class _Accepted:
-    since: float
-    number: int
-    """Counts up: the loop's clock gives the same time to those of one turn."""
-    taken: int = 0
-    """Bytes of the messages that were read from it."""
-    received: int = 0
-    """Bytes that had come through it at the last look."""
-    key: str = ""
-    """Whose it is. libzmq tells that only with a message: empty until the first."""
-    shut: bool = False
-
-    @property
-    def unread(self) -> int:
-        return max(0, self.received - self.taken)
-
-
 class ConnectionGuard:
-    """Keeps what others can open on a listening socket within bounds, whatever they do before or after their handshake.
+    """Keeps the short connections that anybody can open on a listening socket within bounds, before and after their handshake.
 
-    More than `most()` connections at a time are shut. With `seconds` a connection is shut at that age, with `bytes_each` once it carried
-    more than that, with `unread_each` once so much of it was not `taken`, be it in the kernel, in libzmq's queue, or in a message of
-    endlessly many frames, which libzmq holds until its last. `on_shut` is called for each of these.
+    More than `most()` at a time are shut, and each at the age of `seconds`, or once it carried more than `bytes_each`.
     """
 
-    def __init__(
-        self,
-        router: zmq.Socket[bytes],
-        port: int,
-        *,
-        most: Callable[[], int],
-        seconds: float | None = None,
-        bytes_each: int | None = None,
-        unread_each: int | None = None,
-        on_shut: Callable[[], None] = lambda: None,
-    ) -> None:
+    def __init__(self, router: zmq.Socket[bytes], port: int, *, most: Callable[[], int], seconds: float, bytes_each: int) -> None:
         self._port = port
         self._most = most
         self._seconds = seconds
         self._bytes_each = bytes_each
-        self._unread_each = unread_each
-        self._on_shut = on_shut
         self._loop = asyncio.get_running_loop()
-        self._accepted: dict[int, _Accepted] = {}
-        """By libzmq's descriptor, the one whose look is due first."""
-        self._numbers = itertools.count()
+        self._accepted: dict[int, float] = {}
+        """When each came, by libzmq's descriptor. One that is shut counts until libzmq reports its end."""
         self._timer: asyncio.TimerHandle | None = None
-        self._monitor = Monitor(router, zmq.EVENT_ACCEPTED | zmq.EVENT_DISCONNECTED | zmq.EVENT_CLOSED, self._on_event)
+        self._monitor = Monitor(router, CONNECTION_EVENTS, self._on_event)
 
     @property
     def connections(self) -> int:
         return len(self._accepted)
-
-    def taken(self, descriptor: int, header: int, body: int) -> None:
-        """A message of two frames of these sizes, which came through the connection, was read."""
-        if (connection := self._accepted.get(descriptor)) is not None:
-            connection.taken += wire_bytes(header) + wire_bytes(body)
-
-    def unread(self, descriptor: int) -> int:
-        """Bytes that came through the connection and were not taken, its handshake included."""
-        connection = self._accepted[descriptor]
-        connection.received = _bytes_received(descriptor)
-        return connection.unread
 
     def close(self) -> None:
         if self._timer is not None:
@@ -293,74 +249,18 @@ class ConnectionGuard:
         if event != zmq.EVENT_ACCEPTED:
             self._accepted.pop(descriptor, None)
             return
-        too_many = len(self._accepted) >= self._most()
-        self._accepted[descriptor] = _Accepted(self._loop.time(), next(self._numbers))
-        if too_many:
-            self._make_room(descriptor)
+        if len(self._accepted) >= self._most():
+            shut_connection(descriptor, self._port)
+        self._accepted[descriptor] = self._loop.time()
         if self._timer is None:
             self._timer = self._loop.call_later(GUARD_INTERVAL_SECONDS, self._inspect)
 
-    def _make_room(self, newest: int) -> None:
-        self._shut(newest)
-
     def _inspect(self) -> None:
         now = self._loop.time()
-        for descriptor in list(itertools.islice(self._accepted, GUARD_LOOKS)):
-            connection = self._accepted[descriptor] = self._accepted.pop(descriptor)
-            if self._exceeds(descriptor, now - connection.since):
-                self._shut(descriptor)
+        for descriptor, since in self._accepted.items():
+            if now - since > self._seconds or traffic_of(descriptor, self._port)[0] > self._bytes_each:
+                shut_connection(descriptor, self._port)
         self._timer = self._loop.call_later(GUARD_INTERVAL_SECONDS, self._inspect) if self._accepted else None
-
-    def _exceeds(self, descriptor: int, age: float) -> bool:
-        return (
-            (self._seconds is not None and age > self._seconds)
-            or (self._bytes_each is not None and _bytes_received(descriptor) > self._bytes_each)
-            or (self._unread_each is not None and self.unread(descriptor) > self._unread_each)
-        )
-
-    def _shut(self, descriptor: int) -> None:
-        # It stays in the table until libzmq reports its end, so that it counts for as long as it holds a descriptor.
-        self._accepted[descriptor].shut = True
-        if shut_connection(descriptor, self._port):
-            self._on_shut()
-
-
-class MeshGuard(ConnectionGuard):
-    """The guard of a socket that members share: whoever takes too much of it loses connections, and nobody else.
-
-    A key has `key_connections`; a further one shuts its oldest, which may be dead without anybody knowing. Beyond `most()`, the oldest
-    goes that has brought no message. Beyond `all_unread_bytes` the key with the most unread loses its fullest connection; all that
-    have brought no message count as one key there.
-    """
-
-    def belongs(self, descriptor: int, key: str) -> None:
-        """A message of this key came through the connection."""
-        connection = self._accepted.get(descriptor)
-        if connection is not None and connection.key != key:
-            connection.key = key
-            for old in self._of(key)[: -limit("key_connections")]:
-                self._shut(old)
-
-    def _of(self, key: str) -> list[int]:
-        """The key's open connections, the oldest first."""
-        found = (descriptor for descriptor, each in self._accepted.items() if each.key == key and not each.shut)
-        return sorted(found, key=lambda descriptor: self._accepted[descriptor].number)
-
-    def _make_room(self, newest: int) -> None:
-        if sum(not each.shut for each in self._accepted.values()) > self._most():
-            self._shut(self._of("")[0])
-
-    def _inspect(self) -> None:
-        super()._inspect()
-        unread: Counter[str] = Counter()
-        for each in self._accepted.values():
-            if not each.shut:
-                unread[each.key] += each.unread
-        while unread.total() > limit("all_unread_bytes"):
-            [(key, _)] = unread.most_common(1)
-            fullest = max(self._of(key), key=lambda descriptor: self._accepted[descriptor].unread)
-            unread[key] -= self._accepted[fullest].unread
-            self._shut(fullest)
 
 
 def wire_bytes(frame: int) -> int:
@@ -369,32 +269,52 @@ def wire_bytes(frame: int) -> int:
     return encrypted + (2 if encrypted <= 255 else 9)
 
 
-def shut_connection(descriptor: int, port: int) -> bool:
-    """Shut the accepted TCP connection behind libzmq's descriptor; libzmq then sees it end. False if it was gone already.
+@contextmanager
+def borrowed(descriptor: int, port: int) -> Iterator[socket.socket]:
+    """The accepted TCP connection behind libzmq's descriptor, which stays open. Raises OSError if it is gone.
 
-    The number may have been given to something else meanwhile, so only a TCP socket whose own port is `port` is touched: at worst
-    another peer of this listener has to reconnect.
+    The number may have been given to something else meanwhile, so only a TCP socket whose own port is `port` is given: at worst
+    that of another peer of this listener.
     """
+    found = socket.socket(fileno=descriptor)
     try:
-        duplicate = socket.socket(fileno=os.dup(descriptor))
+        if found.family not in (socket.AF_INET, socket.AF_INET6) or found.getsockname()[1:2] != (port,):
+            raise OSError(errno.ENOTCONN, "no connection of this listener")
+        yield found
+    finally:
+        found.detach()
+
+
+def shut_connection(descriptor: int, port: int) -> bool:
+    """Shut the connection behind the descriptor; libzmq then sees it end. False if it was gone already."""
+    try:
+        # Through a copy, which is checked again: libzmq's thread may give the number to another socket at any moment.
+        with borrowed(descriptor, port):
+            copy = os.dup(descriptor)
+        try:
+            with borrowed(copy, port) as connection:
+                connection.shutdown(socket.SHUT_RDWR)
+        finally:
+            os.close(copy)
     except OSError:
         return False
-    with duplicate:
-        if duplicate.family not in (socket.AF_INET, socket.AF_INET6):
-            return False
-        try:
-            if duplicate.getsockname()[1] != port:
-                return False
-            duplicate.shutdown(socket.SHUT_RDWR)
-        except OSError:
-            return False
     return True
 
 
-def _bytes_received(descriptor: int) -> int:
+def traffic(connection: socket.socket) -> tuple[int, int]:
+    """The bytes that a TCP connection has received and sent; 0 for what the kernel does not tell."""
     try:
-        with socket.socket(fileno=os.dup(descriptor)) as duplicate:
-            info = duplicate.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 256)
+        info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
     except OSError:
-        return 0
-    return int(struct.unpack_from("=Q", info, _TCP_BYTES_RECEIVED)[0]) if len(info) >= _TCP_BYTES_RECEIVED + 8 else 0
+        return 0, 0
+    received, sent, repeated = _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
+    return received, sent - repeated
+
+
+def traffic_of(descriptor: int, port: int) -> tuple[int, int]:
+    """The `traffic` of the connection behind libzmq's descriptor; none if it is gone."""
+    try:
+        with borrowed(descriptor, port) as connection:
+            return traffic(connection)
+    except OSError:
+        return 0, 0

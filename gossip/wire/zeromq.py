@@ -1,4 +1,4 @@
-"""The transport over ZeroMQ: one ROUTER that only receives, one DEALER a peer that only sends, CURVE on all of them.
+"""The transport over ZeroMQ: one listening socket that only receives, one DEALER a peer that only sends, CURVE on all of them.
 
 Identity is the client key that the CURVE handshake proved (`User-Id`), never the routing id, which a client chooses. Plain sockets on
 the event loop's own selector are used, not `zmq.asyncio`, whose futures cost several times what the message itself does.
@@ -6,24 +6,22 @@ the event loop's own selector are used, not `zmq.asyncio`, whose futures cost se
 
 import asyncio
 import time
-from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
 import zmq
 
 from gossip.wire.addresses import parse_endpoint
+from gossip.wire.guard import MeshGuard
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import ZAP_DOMAIN, Link, set_mesh_options
-from gossip.wire.sockets import Authenticator, MeshGuard, bind_curve_server, make_context, shut_connection
+from gossip.wire.sockets import Authenticator, bind_curve_server, make_context, wire_bytes
 from gossip.wire.transport import Frames, MessageReceived, Sink
 from store.limits import limit
 
 RECEIVE_SECONDS = limit("receive_ms") / 1000
 SPARE_CONNECTIONS = 256
 """Inbound connections beyond two a peer (an old one may linger while its successor connects): joiners, strangers, port scans."""
-BACKLOG_SECONDS = 1.0
-"""Connections are read in turn: a key of which nothing was read for so long has nothing waiting."""
 
 
 @dataclass(slots=True)
@@ -61,18 +59,16 @@ class ZeroMQTransport:
         self._loop = asyncio.get_running_loop()
         self._links: dict[str, Link] = {}
         self._removed: set[str] = set()
-        self._read_at: dict[str, float] = {}
-        """When each key was last read, since the queue was last empty."""
-        self._returns: Counter[str] = Counter()
-        """How often each has connected since then, while its messages were waiting."""
+        self._reading_soon = False
         self._closed = False
         self._context = make_context()
         self._authenticator = Authenticator(self._context, ZAP_DOMAIN, self._may_connect)
-        self._router = self._context.socket(zmq.ROUTER)
+        # No ROUTER: that neither reads nor frees what a connection brings whose routing id is taken.
+        self._listener = self._context.socket(zmq.DEALER)
         try:
-            set_mesh_options(self._router)
+            set_mesh_options(self._listener)
             self.endpoint = bind_curve_server(
-                self._router,
+                self._listener,
                 listen,
                 public=keys.mesh_public,
                 secret=keys.mesh_secret,
@@ -83,15 +79,14 @@ class ZeroMQTransport:
             self._authenticator.close()
             self._context.destroy(linger=0)
             raise
-        self._port = parse_endpoint(self.endpoint, listening=True).port
         self._guard = MeshGuard(
-            self._router,
-            self._port,
+            self._listener,
+            parse_endpoint(self.endpoint, listening=True).port,
             most=lambda: 2 * len(self._links) + SPARE_CONNECTIONS,
-            unread_each=limit("unread_bytes"),
+            on_left=self._read_soon,
             on_shut=self._count_shut,
         )
-        self._descriptor: int = self._router.FD
+        self._descriptor: int = self._listener.FD
         self._loop.add_reader(self._descriptor, self._on_readable)
 
     def add_peer(self, key: str, endpoint: str) -> None:
@@ -145,17 +140,8 @@ class ZeroMQTransport:
         self._authenticator.close()
         self._context.destroy(linger=0)
 
-    def _may_connect(self, key: str) -> bool:
-        """What a closed connection brought stays in libzmq's queue: a key must not add to that by one connection after another."""
-        if not self._admits(key):
-            return False
-        if key not in self._read_at or time.monotonic() - self._read_at[key] > BACKLOG_SECONDS:
-            return True
-        self._returns[key] += 1
-        if self._returns[key] <= limit("key_connections"):
-            return True
-        self._count_shut()
-        return False
+    def _may_connect(self, key: str, address: str) -> str | None:
+        return self._guard.admit(key, address) if self._admits(key) else None
 
     def _admits(self, key: str) -> bool:
         if key not in self._removed and self._allowed(key):
@@ -175,39 +161,44 @@ class ZeroMQTransport:
             unfinished = self._receive_batch()
         finally:
             if unfinished:
-                self._loop.call_soon(self._on_readable)
+                self._read_soon()
+
+    def _read_soon(self) -> None:
+        if not self._reading_soon:
+            self._reading_soon = True
+            self._loop.call_soon(self._read_on)
+
+    def _read_on(self) -> None:
+        self._reading_soon = False
+        self._on_readable()
 
     def _receive_batch(self) -> bool:
-        receive = self._router.recv
+        receive = self._listener.recv
         counters = self.counters
         end = time.monotonic() + RECEIVE_SECONDS
-        while (now := time.monotonic()) < end:
+        while time.monotonic() < end:
             if self._closed:
                 return False
             try:
-                receive(zmq.NOBLOCK)
+                header = receive(zmq.NOBLOCK, False, False)
             except zmq.Again:
-                self._read_at.clear()
-                self._returns.clear()
+                self._guard.drained()
                 return False
-            # A message of several frames is there as a whole, so these cannot block.
-            header = receive(zmq.NOBLOCK, False, False)
-            key = str(header.get("User-Id"))
-            connection = int(header.get(zmq.SRCFD))
-            self._read_at[key] = now
-            self._guard.belongs(connection, key)
+            connection = self._guard.source(header)
+            key = connection.key
             if not header.more:
                 counters.dropped_bad_frames += 1
                 continue
+            # A message of several frames is there as a whole, so this cannot block.
             body = receive(zmq.NOBLOCK, False, False)
             if body.more:
                 self._skip_message()
                 continue
-            if not self._admits(key):
-                shut_connection(connection, self._port)
+            if connection.forfeited or not self._admits(key):
+                self._guard.shut(connection)
                 continue
             message = MessageReceived(key, header.bytes, body.bytes)
-            self._guard.taken(connection, len(message.header), len(message.body))
+            connection.taken += wire_bytes(len(message.header)) + wire_bytes(len(message.body))
             counters.received += 1
             counters.bytes_received += len(message.header) + len(message.body)
             link = self._links.get(key)
@@ -217,6 +208,6 @@ class ZeroMQTransport:
         return True
 
     def _skip_message(self) -> None:
-        while self._router.recv(zmq.NOBLOCK, False, False).more:
+        while self._listener.recv(zmq.NOBLOCK, False, False).more:
             pass
         self.counters.dropped_bad_frames += 1

@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from gossip.wire import link, sockets, zeromq
+from gossip.wire import guard, link, sockets, zeromq
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import ZAP_DOMAIN
 from gossip.wire.sockets import check_file_limit
@@ -451,8 +451,8 @@ async def test_the_kernel_is_to_find_dead_connections_at_both_ends() -> None:
     before = len(connection_options())
     with nodes(2) as (a, b):
         await connected(a, b)
-        assert len(connection_options()) == before + 4
-        assert connection_options().count((1, 6000, 5, 2, 3)) == 4
+        assert len(connection_options()) == before + 6, "four ends, and the guards' copies of two"
+        assert connection_options().count((1, 6000, 5, 2, 3)) == 6
 
 
 CUT_PROGRAM = textwrap.dedent(
@@ -705,15 +705,15 @@ async def test_a_key_has_a_few_connections_and_a_new_one_closes_its_oldest() -> 
 async def test_connections_that_say_nothing_keep_no_member_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(zeromq, "SPARE_CONNECTIONS", 6)
     with nodes(1) as (node,), ExitStack() as stack:
-        for keys in [member_of(node)] * 6:
-            stack.enter_context(raw_client(node, keys, reconnect_ivl=-1))
+        for _ in range(6):
+            stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
         await until(lambda: node.transport.connections == 6)
         await heard(node, stack.enter_context(raw_client(node, member_of(node), reconnect_ivl=-1)))
         await until(lambda: node.transport.connections == 6)
 
 
 async def test_all_that_is_unread_has_one_bound_and_the_key_with_the_most_pays(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sockets, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    monkeypatch.setattr(guard, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,), ExitStack() as stack:
         dealers = [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in [member_of(node), *[member_of(node)] * 3]]
         for dealer in dealers:
@@ -723,50 +723,126 @@ async def test_all_that_is_unread_has_one_bound_and_the_key_with_the_most_pays(m
         for dealer, size in zip(dealers, (400_000, 300_000, 300_000, 300_000), strict=True):
             dealer.send_multipart([b"header", bytes(size)])
         await until(lambda: node.transport.connections == 3)
-        assert len({each.key for each in node.transport._guard._accepted.values()}) == 2
+        assert len({each.key for each in node.transport._guard._open.values()}) == 2
+
+
+def owners(node: Node) -> list[str]:
+    return [each.key for each in node.transport._guard._open.values()]
+
+
+async def test_connections_that_say_nothing_count_for_their_key_and_no_stranger_does() -> None:
+    few = limit("key_connections")
+    with nodes(1) as (node,), ExitStack() as stack:
+        stack.enter_context(socket.create_connection(("127.0.0.1", int(node.transport.endpoint.rpartition(":")[2]))))
+        modest, greedy = member_of(node), member_of(node)
+        stack.enter_context(raw_client(node, modest, reconnect_ivl=-1))
+        await until(lambda: owners(node) == ["", modest.mesh_public])
+        for _ in range(few + 3):
+            stack.enter_context(raw_client(node, greedy, reconnect_ivl=-1))
+        await until(lambda: owners(node) == ["", modest.mesh_public, *[greedy.mesh_public] * few])
+        assert not any(map(os.get_blocking, node.transport._guard._open))
+
+
+async def test_keys_that_come_at_once_from_one_address_are_not_taken_for_each_other() -> None:
+    with nodes(1) as (node,), ExitStack() as stack:
+        members = [member_of(node) for _ in range(12)]
+        for dealer in [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in members]:
+            await heard(node, dealer)
+        assert sorted(owners(node)) == sorted(keys.mesh_public for keys in members)
+        assert node.transport.counters.connections_shut == 0
+
+
+async def test_a_connection_is_read_although_its_routing_id_is_taken() -> None:
+    with nodes(1) as (node,), ExitStack() as stack:
+        for keys in [member_of(node)] * 2:
+            await heard(node, stack.enter_context(raw_client(node, keys, routing_id=b"same")))
+
+
+async def leave(node: Node, keys: NodeKeys, size: int) -> None:
+    """Connect, send a message, and hang up."""
+    before = len(node.transport._guard._left)
+    with raw_client(node, keys) as dealer:
+        dealer.send_multipart([b"header", bytes(size)])
+        dealer.close(linger=10_000)
+        await until(lambda: len(node.transport._guard._left) > before)
+
+
+@contextmanager
+def not_reading(node: Node) -> Iterator[None]:
+    loop = asyncio.get_running_loop()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(node.transport, "_receive_batch", lambda: False)
+        loop.remove_reader(node.transport._descriptor)
+        yield
+    loop.add_reader(node.transport._descriptor, node.transport._on_readable)
+    node.transport._read_soon()
+
+
+def may_connect(node: Node, keys: NodeKeys) -> bool:
+    return node.transport._may_connect(keys.mesh_public, "127.0.0.1") is not None
+
+
+async def test_what_closed_connections_left_is_within_the_one_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(guard, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    with nodes(1) as (node,):
+        modest, greedy = member_of(node), member_of(node)
+        with not_reading(node):
+            for keys, size in ((modest, 400_000), (greedy, 300_000), (greedy, 310_000), (greedy, 300_000)):
+                await leave(node, keys, size)
+            await until(lambda: not may_connect(node, greedy))
+            assert may_connect(node, modest)
+        await until(lambda: may_connect(node, greedy))
+        assert sorted(map(len, node.bodies)) == [300_000, 300_000, 400_000]
+        assert not node.transport._guard._by_ticket
 
 
 async def test_a_key_whose_messages_wait_cannot_bring_more_by_ever_new_connections(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(zeromq, "BACKLOG_SECONDS", 600)
-    with nodes(2) as (a, b):
-        await connected(a, b)
-        keys, answers = [*[b.key] * (limit("key_connections") + 1), member_of(a).mesh_public], []
-        monkeypatch.setattr(a.transport, "_sink", lambda _: answers.extend(map(a.transport._may_connect, keys)))
-        assert b.send(a, b"while this is read, the queue has not been empty")
-        await until(lambda: bool(answers))
-        assert answers == [*[True] * limit("key_connections"), False, True]
-        await until(lambda: a.transport._may_connect(b.key))
+    with nodes(1) as (node,):
+        keys = member_of(node)
+        with not_reading(node):
+            for _ in range(limit("key_connections") + 1):
+                await leave(node, keys, 10)
+            assert not may_connect(node, keys)
+        monkeypatch.setattr(node.transport._guard, "drained", lambda: None)  # as when another one floods
+        with raw_client(node, member_of(node)) as dealer:
+            for _ in range(2 * guard.SPARE_TURNS):
+                dealer.send_multipart([b"header", b"flood"])
+            await until(lambda: may_connect(node, keys))
 
 
-async def test_what_was_read_is_known_to_the_byte(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sockets, "GUARD_INTERVAL_SECONDS", 0.01)
+async def test_what_was_read_is_known_to_the_byte() -> None:
     with nodes(2) as (a, b):
         await connected(a, b)
-        guard = a.transport._guard
-        [descriptor] = guard._accepted
-        handshake = guard.unread(descriptor)
+        [connection] = a.transport._guard._open.values()
+        handshake = connection.unread
         assert 0 < handshake < 1024
         sizes = [0, 1, *range(210, 260), 1000, 65_536, limit("frame_bytes")]
         for size in sizes:
             await until(lambda size=size: b.send(a, bytes(size)))  # type: ignore[misc]
-        await until(lambda: len(a.bodies) == len(sizes))
-        assert guard.unread(descriptor) == handshake
+        await until(lambda: len(a.bodies) == len(sizes) and connection.unread == handshake)
 
 
-async def test_every_connection_is_looked_at_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sockets, "GUARD_INTERVAL_SECONDS", 0.01)
-    monkeypatch.setattr(sockets, "GUARD_LOOKS", 2)
-    with nodes(5) as (a, *others):
-        for other in others:
-            await connected(a, other)
-        seen: set[int] = set()
+async def test_the_guard_rests_until_something_comes_even_if_libzmq_has_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(guard, "SWEEP_SECONDS", 600)
+    with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
+        await heard(node, dealer)
+        [connection] = node.transport._guard._open.values()
+        await until(lambda: node.transport._guard._timer is None)
+        with not_reading(node):
+            dealer.send_multipart([b"header", bytes(10_000)])
+            assert node.transport._listener.poll(10_000)
+            await until(lambda: connection.unread > 10_000)
 
-        def look(descriptor: int, _age: float) -> bool:
-            seen.add(descriptor)
-            return False
 
-        monkeypatch.setattr(a.transport._guard, "_exceeds", look)
-        await until(lambda: len(seen) == 4)
+async def test_a_connection_of_which_the_kernel_does_not_tell_is_looked_at_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(guard, "SWEEP_SECONDS", 0.02)
+    with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
+        await heard(node, dealer)
+        [connection] = node.transport._guard._open.values()
+        node.transport._guard._arrivals.unregister(connection.descriptor)
+        await until(lambda: node.transport._guard._timer is None)
+        dealer.send_multipart([b"header", bytes(10_000)])
+        await until(lambda: connection.received > 10_000)
 
 
 async def test_a_peer_that_restarts_on_its_port_is_found_again() -> None:
