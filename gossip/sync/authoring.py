@@ -18,6 +18,7 @@ from gossip.sync.intake import Intake
 from gossip.sync.shares import crowded, fill, of_members, share
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.files import CLONED, RESTORED
+from store.codes.host import STOPPING
 from store.codes.trust import EDITS_DAMAGED
 from store.document import OVERRIDES, Options, is_config_key
 from store.limits import limit
@@ -114,6 +115,8 @@ class Authoring:
         if found is None and not founds(event.changes, state.replica):
             return JOINING, "this node has not received its own membership yet: try again shortly"
         if found is not None and found.actor != state.identity.actor:
+            if any(end.deed.succession for end in state.replica.authors_copy().ended(state.identity.actor)):
+                return STOPPING, "this node's keys were changed, and it does not use the new ones yet: try again"
             return NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only"
         if found is not None and found.state is MemberState.RETIRED:
             return RETIRED, "this node was retired from the cluster: it is read-only"

@@ -138,6 +138,12 @@ def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story:
     assert story.value("n4", A) == story.value("n4", A + "0") == GOOD
 
 
+def test_a_write_between_old_keys_and_new_ones_is_told_to_try_again(story: Scenario) -> None:
+    ((key, value),) = forge.succession(story["n3"].member, b"new")[1].items()
+    story.write("n3", key, value)
+    assert story.refused("n3", A, BAD) == "stopping"
+
+
 def oversized(story: Scenario) -> None:
     story.relay("n4", story["n3"].member, {"member/n3": member_value(story["n3"].member) | PADDING})
     agree(story, ALL)
