@@ -11,7 +11,7 @@ from collections.abc import Collection
 import structlog
 
 from agent.host.knowledge import Knowledge
-from agent.host.woken import woken
+from agent.host.woken import AfterQuiet, woken
 from agent.picture.picture import Picture
 from apply.config.login_portals import PORTAL_PREFIX, Allowed, login_portals
 from apply.config.model import build
@@ -48,13 +48,14 @@ class AllowedPortals:
         self._read: Vector = {}
         """The edits that were looked through."""
         self._moved = asyncio.Event()
+        self._note_soon = AfterQuiet(self._moved.set)
         self._one_at_a_time = asyncio.Lock()
 
     def news(self, change: Publish) -> None:
         """Look through new edits at once: they may be collected soon."""
         if change.settled or any(key.startswith((STORAGE_PREFIX, CONFIRMED_KEY)) for key in change.keys):
             self._read_edits()
-            self._moved.set()
+            self._note_soon.ask()
 
     def known(self) -> Allowed | None:
         """What is allowed; None in the first moment, before the note is read."""

@@ -13,7 +13,7 @@ from agent.disk.applied_clock import AppliedClock
 from agent.host.in_effect import SectionsInEffect
 from agent.host.knowledge import Knowledge
 from agent.host.state import HostState
-from agent.host.woken import woken
+from agent.host.woken import QUIET_SECONDS, woken
 from agent.picture.config_view import ConfigView
 from agent.picture.picture import Picture
 from apply.config.model import build
@@ -38,7 +38,6 @@ from store.section_config import apply_digest, config_digest, text_digest
 
 CHECK_SECONDS = 60.0
 """How often a host that is in sync is read back, so that a change by hand is seen."""
-QUIET_SECONDS = 0.15
 HELD_SECONDS = 10.0
 """How often a host that may not be changed now looks whether it may."""
 _HOST = "host"

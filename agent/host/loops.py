@@ -22,6 +22,7 @@ from agent.host.state import HostState
 from agent.host.storage_acts import StorageActs
 from agent.host.storage_cfg import StorageCfg
 from agent.host.storage_loop import StorageLoop
+from agent.host.woken import AfterQuiet
 from agent.picture.config_view import ConfigView
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.picture import Picture
@@ -95,6 +96,7 @@ class Host:
             allowed=self.portals.current,
             wanted=self._wanted,
         )
+        self._poll_soon, self._storages_soon = AfterQuiet(self._state.poll.set), AfterQuiet(self._storages.wake)
         self._proxmox = self._proxmox_loop(settings, records)
         self.storages = StorageActs(name, picture, self._storages, in_use, self._knowledge)
         """What can be asked of this host's storages."""
@@ -146,9 +148,9 @@ class Host:
         self._polling.news(change)
         self.portals.news(change)
         if any(key.startswith((f"ack/{self._state.name}/", MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
-            self._state.poll.set()
+            self._poll_soon.ask()
         if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX)) for key in change.keys):
-            self._storages.wake()
+            self._storages_soon.ask()
 
     async def run(self) -> None:
         """Poll and apply until cancelled."""

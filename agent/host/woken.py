@@ -1,6 +1,10 @@
-"""Waiting for an event, but not for ever."""
+"""Waiting for an event, but not for ever; and waking a loop, but not while an edit spreads."""
 
 import asyncio
+from collections.abc import Callable
+
+QUIET_SECONDS = 0.15
+"""For so long nothing is done about an edit: it is still on its way to others, and goes first."""
 
 
 async def woken(event: asyncio.Event, seconds: float) -> bool:
@@ -14,3 +18,22 @@ async def woken(event: asyncio.Event, seconds: float) -> bool:
     except TimeoutError:
         return False
     return True
+
+
+class AfterQuiet:
+    """Calls `wake` a moment after it was asked to, once for all who asked meanwhile."""
+
+    def __init__(self, wake: Callable[[], object], seconds: float = QUIET_SECONDS) -> None:
+        self._wake = wake
+        self._seconds = seconds
+        self._asked = False
+
+    def ask(self) -> None:
+        """Have it called; asking again does not put that off."""
+        if not self._asked:
+            self._asked = True
+            asyncio.get_running_loop().call_later(self._seconds, self._due)
+
+    def _due(self) -> None:
+        self._asked = False
+        self._wake()

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from agent.host.woken import woken
+from agent.host.woken import AfterQuiet, woken
 
 pytestmark = pytest.mark.anyio
 
@@ -33,3 +33,14 @@ async def test_a_cancellation_that_comes_with_the_event_is_heard() -> None:
         (task.cancel, event.set)[order]()
         done, _ = await asyncio.wait([task], timeout=2)
         assert done and task.cancelled()
+
+
+async def test_many_edits_wake_once_and_not_at_once() -> None:
+    calls: asyncio.Queue[None] = asyncio.Queue()
+    soon = AfterQuiet(lambda: calls.put_nowait(None), 0)
+    for _ in range(2):
+        soon.ask()
+        soon.ask()
+        assert calls.empty()
+        await asyncio.wait_for(calls.get(), 10)
+        assert calls.empty()
