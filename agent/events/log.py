@@ -38,8 +38,8 @@ class EventStore(Protocol):
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         """The first events above a cursor, in order."""
 
-    async def last_event(self) -> int:
-        """The greatest cursor that was kept; 0 if none was."""
+    async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
+        """The events of the last `span` cursors that were kept, in order."""
 
 
 class Event(NamedTuple):
@@ -104,8 +104,9 @@ class EventLog:
 
     async def open(self) -> None:
         """Go on where the last process stopped. One that ended out of order may have shown cursors that it never wrote: none is reused."""
-        last = await self._journal.last_event()
-        self._recent.extend(_read(await self._journal.load_events(max(0, last - limit("events_in_memory")), limit("events_in_memory"))))
+        rows = await self._journal.newest_events(limit("events_in_memory"))
+        last = rows[-1][0] if rows else 0
+        self._recent.extend(_read(rows))
         in_order = not last or (bool(self._recent) and self._recent[-1].cursor == last and self._recent[-1].kind == AGENT_STOPPED)
         self._cursor = last if in_order else last + limit("events")
 

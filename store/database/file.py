@@ -3,7 +3,7 @@
 All statements run on one thread of their own with SQLAlchemy Core, so a transaction costs the event loop one hop. Two connections:
 edits and records commit with `synchronous=FULL` (on the disk before the call returns), health with `NORMAL` (it is shown before it is
 written and may be lost with the power). WAL, and `BEGIN IMMEDIATE` by the `begin` hook: a deferred BEGIN fails at once when it turns
-into a write, whatever `busy_timeout` says.
+into a write, whatever `busy_timeout` says. Only questions for history and events go another way: `store.database.reader`.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar
 
-from sqlalchemy import Connection, Engine, bindparam, create_engine, delete, event, func, insert, select
+from sqlalchemy import Connection, Engine, Executable, bindparam, create_engine, delete, event, func, insert, select
 from sqlalchemy.dialects.sqlite import insert as upsert
 from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError
 
@@ -35,6 +35,7 @@ from store.codes.files import (
 from store.database.event_bounds import BEGINNING, EventBounds
 from store.database.history import next_position, past, replace_log, retire, write_base
 from store.database.quarantine import set_aside
+from store.database.reader import Reader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import bring_up_to_date
 from store.errors import UnavailableError
@@ -66,8 +67,9 @@ class Loaded:
 class Database:
     """The open file. Every method may raise UnavailableError with `database-…` codes; after one, nothing of that call was kept."""
 
-    def __init__(self, path: Path, engines: tuple[Engine, Engine], lock: IO[bytes], executor: ThreadPoolExecutor) -> None:
+    def __init__(self, path: Path, engines: tuple[Engine, Engine], lock: IO[bytes], executor: ThreadPoolExecutor, reader: Reader) -> None:
         self.path = path
+        self._reader = reader
         self._engines = engines
         self._durable, self._relaxed = (engine.connect() for engine in engines)
         self._lock = lock
@@ -117,7 +119,7 @@ class Database:
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
         """Collected edits, newest first, at most `limit` of them: `(position, raw)`; `before`: only those below that position."""
-        return await self._run(self._history, before, limit)
+        return await self._read(past(before, limit))
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         """Add events `(cursor, wall time, body)`; the oldest of a class beyond its bound go. A crash of the host may lose the newest."""
@@ -125,11 +127,11 @@ class Database:
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         """The first `limit` events whose cursor is greater than `after`, oldest first."""
-        return await self._run(self._load_events, after, limit)
+        return await self._read(select(events).where(events.c.cursor > after).order_by(events.c.cursor).limit(limit))
 
-    async def last_event(self) -> int:
-        """The cursor of the newest event; 0 if there is none."""
-        return await self._run(self._last_event)
+    async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
+        """The events of the last `span` cursors, oldest first. For the start, as `load` is: it needs no reader."""
+        return await self._run(self._newest_events, span)
 
     @staticmethod
     def quarantine(state_dir: Path, why: str) -> Path:
@@ -168,8 +170,15 @@ class Database:
 
     async def close(self) -> None:
         """Close the file; what was committed stays."""
+        await self._reader.close()  # first: the last connection empties the WAL into the file, and must be able to write
         await asyncio.get_running_loop().run_in_executor(self._executor, self._close)
         self._executor.shutdown(wait=True)
+
+    async def _read(self, query: Executable) -> list[Any]:
+        try:
+            return [tuple(row) for row in await self._reader.rows(query)]
+        except DatabaseError as fault:
+            raise _unavailable(self.path, fault) from None
 
     # -- on the store's thread ----------------------------------------------------------------------------------------
 
@@ -213,10 +222,6 @@ class Database:
         self._position = position
         reach("store.rebase.after")
 
-    def _history(self, before: int | None, most: int) -> list[tuple[int, bytes]]:
-        with self._relaxed.begin():
-            return past(self._relaxed, before, most)
-
     def _append_events(self, rows: list[dict[str, Any]]) -> None:
         if not rows:
             return
@@ -232,14 +237,11 @@ class Database:
                 self._relaxed.execute(delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in gone])
         self._event_bounds = bounds
 
-    def _load_events(self, after: int, most: int) -> list[tuple[int, float, bytes]]:
-        query = select(events).where(events.c.cursor > after).order_by(events.c.cursor).limit(most)
+    def _newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
+        last = select(func.max(events.c.cursor)).scalar_subquery()
+        query = select(events).where(events.c.cursor > last - span).order_by(events.c.cursor)
         with self._relaxed.begin():
             return [(row.cursor, row.at, row.body) for row in self._relaxed.execute(query)]
-
-    def _last_event(self) -> int:
-        with self._relaxed.begin():
-            return self._relaxed.execute(select(func.max(events.c.cursor))).scalar() or 0
 
     def _save_streams(self, rows: list[dict[str, Any]], gone: tuple[str, ...]) -> None:
         with self._relaxed.begin():
@@ -306,7 +308,7 @@ def _open(cls: type[Database], state_dir: Path, executor: ThreadPoolExecutor, bu
         bring_up_to_date(engines[0], path)
         path.chmod(0o600)
         _check(engines[0], path)
-        return cls(path, engines, lock, executor)
+        return cls(path, engines, lock, executor, Reader(path, busy_ms))
     except BaseException as fault:
         for engine in engines:
             engine.dispose()

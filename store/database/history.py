@@ -5,7 +5,7 @@ Runs inside the caller's transaction. Whatever is durable of it is durable as a 
 
 from collections.abc import Iterable
 
-from sqlalchemy import Connection, delete, func, insert, select, text
+from sqlalchemy import Connection, Executable, delete, func, insert, select, text
 from sqlalchemy.dialects.sqlite import insert as upsert
 
 from store.database.schema import base, edits, history
@@ -62,12 +62,12 @@ def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
     return position + len(wanted)
 
 
-def past(connection: Connection, before: int | None, most: int) -> list[tuple[int, bytes]]:
-    """Collected edits below a position, newest first."""
+def past(before: int | None, most: int) -> Executable:
+    """The query for collected edits below a position, newest first: `(position, raw)`."""
     query = select(history.c.position, history.c.raw).order_by(history.c.position.desc()).limit(most)
     if before is not None:
         query = query.where(history.c.position < before)
-    return [(row.position, row.raw) for row in connection.execute(query)]
+    return query
 
 
 def _trim(connection: Connection) -> None:

@@ -89,7 +89,7 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     past = [decode_edit(raw) for _, raw in await database.history(None, 100)]
     assert await DatabaseRecords(database).load("journal") == {"intent": b"\x00kept"}
     assert await database.load_events(1, 10) == [(n, 1_700_000_000.0 + n, b'{"event": %d}' % n) for n in (2, 3)]
-    assert await database.last_event() == 3
+    assert await database.newest_events(2) == await database.load_events(1, 10)
     replica = replica_of(loaded)
     check_common(replica, loaded)
     fold, base = replica.fold, replica.base

@@ -37,6 +37,9 @@ class Journal:
         await asyncio.sleep(0)
         return [row for row in self.rows if row[0] > after][:limit]
 
+    async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
+        return await self.load_events(max(0, await self.last_event() - span), span)
+
     async def last_event(self) -> int:
         return self.rows[-1][0] if self.rows else 0
 

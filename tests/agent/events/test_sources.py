@@ -40,8 +40,8 @@ class Journal:
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         return []
 
-    async def last_event(self) -> int:
-        return 0
+    async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
+        return []
 
 
 class Watched:

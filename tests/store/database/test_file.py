@@ -271,7 +271,7 @@ async def test_a_locked_database_is_a_clear_error_within_the_time_given(tmp_path
             for attempt in (
                 database.commit_edits([edit]), database.save_streams({"n1": b""}, (), 0.0), database.put_meta({"a": b""}),
                 database.change_records("k", {"a": b""}), database.rebase(b"base", [edit.dot]), database.append_events([(1, 0.0, b"")]),
-                database.load_events(0, 1), database.last_event(), database.history(None, 1),
+                database.newest_events(1),
             ):  # fmt: skip
                 with pytest.raises(UnavailableError) as caught:
                     await attempt
@@ -547,7 +547,7 @@ async def test_events_are_kept_in_order_and_bounded(tmp_path: Path, monkeypatch:
     monkeypatch.setitem(limits.LIMITS, "events", limits.Limit(5, "events", "", ""))
     rows = [(cursor, cursor / 2, b"event %d" % cursor) for cursor in (1, 2, 3, 7, 8, 9, 20)]
     async with opened(tmp_path) as database:
-        assert await database.last_event() == 0
+        assert await database.newest_events(5) == []
         assert await database.load_events(0, 10) == []
         await database.append_events([])
         await database.append_events(rows[:3])
@@ -555,7 +555,7 @@ async def test_events_are_kept_in_order_and_bounded(tmp_path: Path, monkeypatch:
         await database.append_events(rows[3:])
         assert await database.load_events(0, 10) == rows[2:]
     async with opened(tmp_path) as database:
-        assert await database.last_event() == 20
+        assert await database.newest_events(1) == rows[-1:]
         assert await database.load_events(7, 2) == rows[4:6]
         assert await database.load_events(20, 2) == []
 

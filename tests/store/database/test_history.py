@@ -50,7 +50,7 @@ def chain(scribe: Any, count: int, *, author: str = "n1", text: str = "") -> lis
 
 def test_nothing_is_at_the_first_position() -> None:
     with empty() as connection:
-        assert next_position(connection) == 1 and past(connection, None, 10) == []
+        assert next_position(connection) == 1 and connection.execute(past(None, 10)).all() == []
 
 
 def test_a_base_takes_the_place_of_the_one_before(scribe: Any) -> None:
@@ -67,8 +67,8 @@ def test_what_is_retired_is_in_the_history_and_what_is_not_there_is_passed_over(
         retire(connection, [made[2].dot, Dot(b"?" * 16, 1), made[0].dot, made[0].dot])
         retire(connection, [])
         assert log(connection) == [made[1].raw, made[3].raw]
-        assert past(connection, None, 10) == [(3, made[2].raw), (1, made[0].raw)]
-        assert past(connection, 3, 10) == [(1, made[0].raw)] and past(connection, None, 1) == [(3, made[2].raw)]
+        assert connection.execute(past(None, 10)).all() == [(3, made[2].raw), (1, made[0].raw)]
+        assert connection.execute(past(3, 10)).all() == [(1, made[0].raw)] and connection.execute(past(None, 1)).all() == [(3, made[2].raw)]
         assert next_position(connection) == 5
 
 
@@ -88,7 +88,7 @@ def test_an_edit_that_comes_back_leaves_the_history_and_another_of_its_number_do
         retire(connection, [made[0].dot])
         assert replace_log(connection, [made[0].raw, other[1].raw]) == next_position(connection)
         assert log(connection) == [made[0].raw, other[1].raw]
-        assert [raw for _, raw in past(connection, None, 10)] == [made[1].raw]
+        assert [raw for _, raw in connection.execute(past(None, 10)).all()] == [made[1].raw]
 
 
 @given(seed=st.integers(0, 100_000), most=st.integers(1, 12))
@@ -129,5 +129,5 @@ def test_whatever_is_rebased_nothing_is_lost_doubled_or_out_of_order(scribe: Any
             order.update((row.raw, row.position) for t in (edits, history) for row in connection.execute(select(t.c.raw, t.c.position)))
             gone = newest(gone)
             assert log(connection) == here
-            assert [raw for _, raw in past(connection, None, 100)] == gone[::-1]
+            assert [raw for _, raw in connection.execute(past(None, 100)).all()] == gone[::-1]
             assert len(set(positions(connection))) == len(here) + len(gone)
