@@ -1,12 +1,16 @@
 """A configuration edit of 10 kB: from one node's local API to its commit on the last of eight agents."""
 
+import contextlib
 import json
 import os
 import time
+from statistics import median
 
+from scripts.benchmarks.etcd import etcd_cluster
 from scripts.benchmarks.limit import Limit
 from scripts.benchmarks.rig import Traces, Wire, hostless, say
 from scripts.benchmarks.table import Judged, Row, Target
+from scripts.cluster.nodes import Cluster
 
 NODES = 8
 BYTES = 10_000
@@ -15,48 +19,86 @@ QUIET_MS = 400
 ROUND_SECONDS = 0.2
 """Longer than most rounds: traces are not asked for while they are written."""
 DEBOUNCE_SECONDS = 2.0
-LUN = "3600140500000000a0000000000000001"
+REST_SECONDS = 0.1
+"""Before each round of anybody, so that all begin on a cold machine."""
 
 
 def measure(quick: bool) -> list[Row]:
-    """Eight agents."""
-    return _rounds(NODES, 12 if quick else 40, WARM_UP)
+    """Eight agents for each size of the configuration."""
+    return _rounds(NODES, (1, 1_000) if quick else (1, 1_000, 4_000), 12 if quick else 24, WARM_UP)
 
 
 def attempt() -> list[Row]:
     """The same with two agents, once."""
-    return _rounds(2, 1, 0)
+    return _rounds(2, (1,), 1, 0)
 
 
-def _rounds(nodes: int, rounds: int, warm_up: int) -> list[Row]:
-    """Rounds of the product and of the limit in turn, each on a quiet cluster."""
-    with hostless(nodes) as cluster, Limit(n=nodes, size=BYTES) as limit:
-        traces = Traces(cluster.nodes)
-        wires = [Wire(node.socket) for node in cluster.nodes]
-        committed, answered, raw = [], [], []
-        for number in range(warm_up + rounds):
-            # An edit is followed by the debounce and a look at the host; the next round starts after all that.
-            time.sleep(DEBOUNCE_SECONDS if number else 0)
-            traces.wait_quiet(QUIET_MS)
-            text = os.urandom(BYTES // 2).hex()
-            edit = {"changes": [{"key": f"wwid/{LUN}", "set": {"comment": text}}]}
-            wire = wires[number % nodes]
-            digest = wire.ask("GET", "/v1/config").etag
-            limit_ms = limit.round() * 1e3
-            reply = wire.ask("POST", "/v1/config/edits", edit, {"if-match": digest})
-            if reply.status != 200:
-                raise AssertionError(f"the edit was refused: {reply.status} {reply.body[:300]!r}")
-            time.sleep(ROUND_SECONDS)
-            stamps = traces.wait_stamps("edit", json.loads(reply.body)["edit"])
-            if number >= warm_up:
-                raw.append(limit_ms)
-                committed.append((max(stamps.values()) - reply.began_ns) / 1e6)
-                answered.append(reply.milliseconds)
-            if number % 10 == 9:
-                say(f"edit: {number + 1} of {warm_up + rounds} rounds")
-        for wire in wires:
+class _Edited:
+    """A cluster with so many sections, and the milliseconds of its rounds."""
+
+    def __init__(self, cluster: Cluster, sections: int) -> None:
+        self.sections = sections
+        self.committed: list[float] = []
+        self.answered: list[float] = []
+        self._traces = Traces(cluster.nodes)
+        self._wires = [Wire(node.socket) for node in cluster.nodes]
+        self._write(self._wires[0], [{"key": _key(n), "set": {"alias": f"lun-{n}"}} for n in range(sections)])
+
+    def round(self, number: int) -> None:
+        change = {"key": _key(number * 37 % self.sections), "set": {"comment": os.urandom(BYTES // 2).hex()}}
+        committed, answered = self._write(self._wires[number % len(self._wires)], [change])
+        self.committed.append(committed)
+        self.answered.append(answered)
+
+    def settle(self) -> None:
+        """An edit is followed by the debounce and a look at the host; the next round starts after all that."""
+        time.sleep(DEBOUNCE_SECONDS)
+        self._traces.wait_quiet(QUIET_MS)
+
+    def close(self) -> None:
+        for wire in self._wires:
             wire.close()
-    return [
-        Row(f"edit: 10 kB -> committed on the last of {nodes}", "ms", tuple(committed), Target(Judged.RATIO, 8), tuple(raw)),
-        Row("edit: 10 kB -> answered to the client", "ms", tuple(answered)),
+
+    def _write(self, wire: Wire, changes: list[dict[str, object]]) -> tuple[float, float]:
+        time.sleep(REST_SECONDS)
+        digest = wire.ask("GET", "/v1/config").etag
+        reply = wire.ask("POST", "/v1/config/edits", {"changes": changes}, {"if-match": digest})
+        if reply.status != 200:
+            raise AssertionError(f"the edit was refused: {reply.status} {reply.body[:300]!r}")
+        time.sleep(ROUND_SECONDS)
+        stamps = self._traces.wait_stamps("edit", json.loads(reply.body)["edit"])
+        return (max(stamps.values()) - reply.began_ns) / 1e6, reply.milliseconds
+
+
+def _key(number: int) -> str:
+    return f"wwid/3600140500000000a{number:016x}"
+
+
+def _rounds(nodes: int, sizes: tuple[int, ...], rounds: int, warm_up: int) -> list[Row]:
+    """Rounds of the limit, of etcd and of each cluster in turn."""
+    with contextlib.ExitStack() as stack:
+        clusters = [stack.enter_context(contextlib.closing(_Edited(stack.enter_context(hostless(nodes)), size))) for size in sizes]
+        limit, etcd = stack.enter_context(Limit(n=nodes, size=BYTES)), stack.enter_context(etcd_cluster(nodes))
+        raw, theirs = [], []
+        for number in range(warm_up + rounds):
+            for place, cluster in enumerate(clusters):
+                if number:
+                    clusters[place - 1].settle()
+                raw.append(limit.round() * 1e3)
+                if etcd is not None:
+                    time.sleep(REST_SECONDS)
+                    theirs.append(etcd.round(BYTES))
+                cluster.round(number)
+            if number % 5 == 4:
+                say(f"edit: {number + 1} of {warm_up + rounds} rounds")
+    limits, one = tuple(raw[warm_up * len(sizes) :]), tuple(clusters[0].committed[warm_up:])
+    rows = [
+        Row(f"edit: 10 kB -> committed on the last of {nodes}", "ms", one, Target(Judged.RATIO, 2), limits),
+        Row("edit: 10 kB -> answered to the client", "ms", tuple(clusters[0].answered[warm_up:])),
     ]
+    for cluster in clusters[1:]:
+        times = tuple(ms / median(one) for ms in cluster.committed[warm_up:])
+        rows.append(Row(f"edit: among {cluster.sections:,} sections, against among 1", "x", times, Target(Judged.MEDIAN, 1.5)))
+    if theirs:
+        rows.append(Row(f"edit: etcd, applied on the last of {nodes}", "ms", tuple(theirs[warm_up * len(sizes) :]), limit=limits))
+    return rows
