@@ -2,7 +2,7 @@
 
 Theory of operation. A dot must never be used for two edits, and a database can go back in time: restored from a backup, rolled back with
 a disk, deleted, damaged. So what must never go back is written to a second file first: who this node is, its boot epoch, and bounds on the
-counter of its own edits. `ceiling` is moved on in blocks, durably, before the commit that needs it; `least` is what was durable then. At
+counter of its own edits. `ceiling` is moved on in blocks, durably, well before a commit needs it; `least` is what was durable then. At
 a clean stop both are exact. At the next start the database's own numbers must lie within; if not, it is not the newest one. Nor is it if it
 lacks edits that this host has had in effect: their clock is here too, because a database that goes back would take its own copy along.
 
@@ -120,6 +120,8 @@ class Keeper:
         self.guard = guard
         self._followed = guard.members
         self._settled: Vector | None = None
+        self._durable = 0
+        """The counter from which room is to be made ahead; 0 if there is enough."""
         self._state_dir = state_dir
         self._lock = asyncio.Lock()
         self._executor = ThreadPoolExecutor(1, thread_name_prefix="guard")
@@ -131,6 +133,12 @@ class Keeper:
             async with self._lock:
                 if last > self.guard.ceiling:
                     await self._write(least=max(durable, self.guard.least), ceiling=last + BLOCK - 1)
+
+    def committed(self, counter: int) -> None:
+        """Own edits up to this counter are durable. Before the room runs out more is made in the background, so that no edit waits."""
+        if self.guard.ceiling - counter < BLOCK // 4:
+            self._durable = counter
+            self._write_soon()
 
     async def set_epoch(self, epoch: int) -> None:
         """After the epoch is durable in the database."""
@@ -192,12 +200,15 @@ class Keeper:
 
     async def _catch_up(self) -> None:
         try:
-            while self._followed != self.guard.members or self._settled is not None:
+            while self._followed != self.guard.members or self._settled is not None or self._durable:
                 async with self._lock:
                     changes: dict[str, object] = {"members": self._followed}
                     settled = self._settled
                     if settled is not None:
                         changes |= self._settle(settled)
+                    elif self._durable:
+                        least, self._durable = max(self._durable, self.guard.least), 0
+                        changes |= {"least": least, "ceiling": max(least + BLOCK, self.guard.ceiling)}
                     await self._write(**changes)
                     if self._settled is settled:  # not before it is written: else a full disk would make it forget
                         self._settled = None

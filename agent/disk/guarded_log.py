@@ -25,7 +25,10 @@ class GuardedLog:
         own = [signed.edit.counter for signed in edits if signed.edit.actor == self._actor]
         if own:
             await self._keeper.reserve(max(own), durable=min(own) - 1)
-        return await self._database.commit_edits(edits)
+        durable_at = await self._database.commit_edits(edits)
+        if own:
+            self._keeper.committed(max(own))
+        return durable_at
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Durable when it returns. A log that is replaced as a whole may hold own edits that this node had lost, and lack others."""

@@ -21,8 +21,8 @@ from typing import NamedTuple
 import msgspec
 
 from agent.disk.birth import Birth, decode_birth, encode_birth, not_a_member
+from agent.disk.guard import BLOCK, Guard, GuardDamaged, Keeper, read_guard, write_guard
 from agent.disk.guard import FILE_NAME as GUARD_NAME
-from agent.disk.guard import Guard, GuardDamaged, Keeper, read_guard, write_guard
 from agent.disk.key_change import KeyChange, guarding, install, reborn
 from agent.settings.file import Settings
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
@@ -130,7 +130,7 @@ async def _as_it_is(settings: Settings, guard: Guard | None, unusable: str, chan
             birth,
             epoch=max(epoch, known.epoch) + 1,
             least=counter,
-            ceiling=max(counter, known.ceiling),
+            ceiling=max(counter + BLOCK, known.ceiling),
             members=(*members, *remembered),
             restored=restored and bool(others),
             applied=known.applied,

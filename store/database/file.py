@@ -10,13 +10,14 @@ import asyncio
 import fcntl
 import logging
 import os
+import sqlite3
 import stat
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO, Any, TypeVar
+from typing import IO, Any, TypeVar, cast
 
 from sqlalchemy import Connection, Engine, Executable, bindparam, create_engine, delete, event, func, insert, select
 from sqlalchemy.dialects.sqlite import insert as upsert
@@ -74,7 +75,8 @@ class Database:
         self._durable, self._relaxed = (engine.connect() for engine in engines)
         self._lock = lock
         self._executor = executor
-        self._insert_edits = insert(edits)
+        self._insert_edits = str(insert(edits).compile(self._durable))
+        self._driver = cast(sqlite3.Connection, self._durable.connection.driver_connection)
         self._event_bounds: EventBounds | None = None
         with self._durable.begin():
             self._position = next_position(self._durable)
@@ -106,8 +108,7 @@ class Database:
 
     async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
         """Append edits to the log in one transaction; on the disk when it returns. Returns when that was (CLOCK_MONOTONIC, ns)."""
-        rows = [{"actor": s.edit.actor, "counter": s.edit.counter, "raw": s.raw} for s in batch]
-        return await self._run(self._commit_edits, rows)
+        return await self._run(self._commit_edits, tuple(batch))
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Put this base below the log in one transaction; on the disk when it returns.
@@ -200,11 +201,16 @@ class Database:
                 self._durable.execute(select(base.c.body)).scalar(),
             )
 
-    def _commit_edits(self, rows: list[dict[str, Any]]) -> int:
-        numbered = [{"position": self._position + n, **row} for n, row in enumerate(rows)]
-        with self._durable.begin():
-            self._durable.execute(self._insert_edits, numbered)
-            reach("store.commit.before")
+    def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
+        """On the driver's own connection: every edit waits for this on every node, and SQLAlchemy would treble its processor time."""
+        rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
+        try:
+            with self._driver:
+                self._driver.execute("BEGIN IMMEDIATE")
+                self._driver.executemany(self._insert_edits, rows)
+                reach("store.commit.before")
+        except sqlite3.Error as fault:
+            raise DatabaseError.instance(self._insert_edits, None, fault, sqlite3.Error) from None
         self._position += len(rows)
         durable_at = time.monotonic_ns()
         reach("store.commit.after")

@@ -1,5 +1,6 @@
 """The guard is ahead of the database, whatever is written and wherever it breaks off."""
 
+import asyncio
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
@@ -67,7 +68,7 @@ async def test_own_edits_have_room_before_they_are_written(bench: Bench, scribe:
     founding, actor = scribe.founding("n1"), scribe.actor("n1")
     second = scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})
     assert await bench.log.commit_edits([founding]) == 5
-    assert bench.disk.guards[-1] == bench.keeper.guard and bench.keeper.guard.ceiling == 1, "there was room"
+    assert bench.disk.guards[-1].ceiling == 1, "there was room"
     await bench.log.commit_edits([second])
     [_, during] = bench.disk.guards
     assert during is not None and during.fits(1, {actor: 1}) and during.fits(1, {actor: 2}), "whether or not the commit will be done"
@@ -110,3 +111,11 @@ async def test_an_epoch_is_in_the_database_first(bench: Bench) -> None:
     with pytest.raises(UnavailableError):
         await bench.log.set_epoch(9)
     assert read_guard(bench.disk.directory) == after, "a guard that is ahead would mean an older database"
+
+
+async def test_room_is_made_before_an_edit_has_to_wait_for_it(bench: Bench, scribe: Any) -> None:
+    await bench.log.commit_edits([scribe.founding("n1")])
+    async with asyncio.timeout(20):
+        while bench.keeper.guard.ceiling == 1:
+            await asyncio.sleep(0.005)
+    assert read_guard(bench.disk.directory) == bench.keeper.guard and bench.keeper.guard.least == 1

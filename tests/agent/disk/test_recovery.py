@@ -114,10 +114,10 @@ async def test_a_database_that_lacks_own_edits_is_noticed(settings: Any, tmp_pat
     copy(settings, tmp_path / "backup")
     guard = guard_of(settings)
     # The agent wrote three more edits in one life, and the copy was put back without a start in between.
-    write_guard(settings.node.state_dir, Guard(guard.birth, guard.epoch, guard.least + 3, guard.ceiling + 3, guard.members))
+    write_guard(settings.node.state_dir, Guard(guard.birth, guard.epoch, guard.least + 3, guard.ceiling + 300, guard.members))
     async with opened(settings) as state:
         assert codes(state) == ["database-restored"] and f"{guard.least + 3} at least" in state.notices[0].message
-        assert state.keeper.guard.ceiling == guard.ceiling + 3, "what was promised stays promised"
+        assert state.keeper.guard.ceiling == guard.ceiling + 300, "what was promised stays promised"
 
 
 async def test_a_database_that_lacks_what_was_in_effect_is_noticed(settings: Any, tmp_path: Path) -> None:
