@@ -5,6 +5,8 @@ values are text as users write them; a storage's type is its option `type`; the 
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import compress
+from operator import is_not
 
 Options = Mapping[str, str]
 Document = Mapping[str, Options]
@@ -24,5 +26,17 @@ def is_config_key(key: str) -> bool:
 
 def config_keys(keys: Iterable[str]) -> list[str]:
     """The keys of the `config` document in canonical order: defaults, LUNs by WWID, storages by id (plain code-point order)."""
-    rank = {DEFAULTS: 0}
-    return sorted((k for k in keys if is_config_key(k)), key=lambda k: (rank.get(k, 1 if k.startswith(WWID_PREFIX) else 2), k))
+    return sorted(filter(is_config_key, keys), key=config_rank)
+
+
+def config_rank(key: str) -> tuple[int, str]:
+    """What a key of the `config` document is sorted by."""
+    return 1 if key.startswith(WWID_PREFIX) else 0 if key == DEFAULTS else 2, key
+
+
+def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
+    """The keys that come, go or get another value; quick where the others keep their very objects. No value may be None."""
+    others = compress(after, map(is_not, after.values(), map(before.get, after)))
+    found = {key for key in others if before.get(key) != after[key]}
+    none_went = len(before) + sum(key not in before for key in found) == len(after)
+    return found if none_went else found | (before.keys() - after.keys())

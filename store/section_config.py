@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
-from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, config_keys
+from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
 from store.text import InvalidText, Issue, remark, visible
@@ -61,7 +61,7 @@ _MERGE = re.compile(r"(?:<{7}|={7}|>{7})(?: .*)?")
 _COMMENT_LINE = re.compile(r"^(\tcomment )(.*)$", re.MULTILINE)
 _SECRET = re.compile(r"\A([\w-]*(?:password|secret|keyring|encryption-key))[\s:=]+\S.*", re.ASCII | re.IGNORECASE | re.DOTALL)
 """An option of other SectionConfig files, such as Proxmox VE's storage.cfg."""
-_COMMENT_UNSAFE = re.compile(r"[^\x20-\x7e]|[:%]|\A | \Z")
+_COMMENT_SAFE = bytes(range(0x20, 0x7F)).replace(b":", b"")
 _MISREAD = re.compile(r"%(?=[0-9A-Fa-f]{2})|\A[\s=]|\s\Z")
 """What would be read back as something else if it stood there as it is."""
 
@@ -302,22 +302,23 @@ def write(document: Document) -> str:
     Within a section: `comment`, a bare `disable`, what the type requires, then the rest, sorted. Empty values are left
     out. Raises UsageError for what the format cannot carry: control characters, blanks at either end, no type.
     """
-    parts: list[str] = []
-    for key in config_keys(document):
-        options = dict(document[key])
-        kind, name = _header_of(key, options)
-        if not _TYPE.fullmatch(kind) or not _WORD.fullmatch(name):
-            raise _unwritable(key, f"no section can have the type {_shown(kind)} and the id {_shown(name)}")
-        parts.append(f"{kind}: {name}\n")
-        for option in _ordered(kind, options):
-            if options[option] != "":
-                parts.append(_property_line(key, option, options[option]))
-        parts.append("\n")
-    return "".join(parts)
+    return "".join(write_section(key, document[key]) for key in config_keys(document))
+
+
+def write_section(key: str, options: Options) -> str:
+    """What `write` makes of one key of the `config` document, with the empty line that ends it."""
+    options = dict(options)
+    kind, name = _header_of(key, options)
+    if not _TYPE.fullmatch(kind) or not _WORD.fullmatch(name):
+        raise _unwritable(key, f"no section can have the type {_shown(kind)} and the id {_shown(name)}")
+    lines = [_property_line(key, option, options[option]) for option in _ordered(kind, options) if options[option] != ""]
+    return "".join([f"{kind}: {name}\n", *lines, "\n"])
 
 
 def for_people(text: str) -> str:
     """A canonical text with its comments as people wrote them; `parse` reads the same values from it."""
+    if "%" not in text and "=" not in text:
+        return text
     return _COMMENT_LINE.sub(lambda line: line[1] + _written(unquote_to_bytes(line[2]).decode()), text)
 
 
@@ -388,16 +389,25 @@ def _property_line(key: str, option: str, value: str) -> str:
     if len(encoded) > MAX_VALUE_BYTES:
         raise _unwritable(key, f"the value of {option!r} is larger than {MAX_VALUE_BYTES} bytes")
     if option == "comment":
-        value = _COMMENT_UNSAFE.sub(_encoded, value)
-    elif option == "disable" and value in TRUE_WORDS:
+        return f"\tcomment {_canonical_comment(encoded)}\n"
+    if option == "disable" and value in TRUE_WORDS:
         return "\tdisable\n"
-    elif option == "disable" and value in FALSE_WORDS:
+    if option == "disable" and value in FALSE_WORDS:
         return ""
     if _CONTROL.search(value):
         raise _unwritable(key, f"the value of {option!r} holds a control character")
     if value != value.strip(_BLANKS):
         raise _unwritable(key, f"the value of {option!r} begins or ends with a blank")
     return f"\t{option} {value}\n"
+
+
+def _canonical_comment(raw: bytes) -> str:
+    """A comment's UTF-8 with all encoded that is not plain ASCII, and `%`, `:` and a blank at either end."""
+    for byte in (ord("%"), *{*raw.translate(None, _COMMENT_SAFE)}):
+        raw = raw.replace(bytes([byte]), b"%%%02X" % byte)
+    if raw.startswith(b" "):
+        raw = b"%20" + raw[1:]
+    return (raw[:-1] + b"%20" if raw.endswith(b" ") else raw).decode()
 
 
 def _pair(key: str, value: str | None) -> tuple[str, str | None]:

@@ -13,7 +13,7 @@ from apply.config.model import Model, build
 from apply.config.reservations import shared_keys
 from apply.config.shared_models import Build
 from apply.options.problems import Problem
-from store.document import OVERRIDES, Document, Options, is_config_key
+from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError
 from store.replica.fold import Fold
 from store.replica.level import rendering
@@ -39,21 +39,13 @@ class ConfigView:
         self.conflicts = tuple(fold.conflicts)
         self.level = fold.level
         """The cluster's feature level."""
-        self.document: dict[str, Options] = {}
-        self.order: dict[str, tuple[int, bytes]] = {}
-        self.acks: dict[str, tuple[str, Options]] = {}
+        _, self.document, self.order, others = fold.winners()
+        self.acks: dict[str, tuple[str, Options]] = {
+            key: (str(winner.dot), winner.value or {}) for key, winner in others.items() if key.startswith("ack/")
+        }
         self.inferred = dict(inferred)
         """The names of the volume groups that nodes found on each LUN, where a storage without a base needs them."""
         self._proxmox = proxmox
-        for key in fold:
-            winner = fold.winner(key)
-            if winner is None or winner.value is None:
-                continue
-            if key.startswith("ack/"):
-                self.acks[key] = (str(winner.dot), winner.value)
-            elif is_config_key(key) or key == OVERRIDES:
-                self.document[key] = winner.value
-                self.order[key] = winner.rank
 
     @cached_property
     def maintenance(self) -> Mapping[str, Maintenance]:

@@ -65,8 +65,12 @@ def expected_nodes(
     """
     everyone = frozenset(members)
     chains = _chains(model, everyone)
-    result = {}
-    for wwid, lun in model.luns.items():
+    # Most LUNs are named nowhere, and all of those are expected alike.
+    named = {*chains, *inferred, *proxmox, *(wwid for wwid, lun in model.luns.items() if lun.nodes is not None or not lun.enabled)}
+    for_all = [storage for storage in model.storages.values() if storage.enabled and storage.offers_maps and storage.wwids is None]
+    result = dict.fromkeys(model.luns, ExpectedNodes(_union(for_all, everyone), "fallback" if for_all else "none"))
+    for wwid in named & result.keys():
+        lun = model.luns[wwid]
         found = _expected(lun, model, everyone, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))
         result[wwid] = found if lun.enabled else ExpectedNodes(frozenset(), "none", found.consumers)
     return result, tuple(_strangers(model, everyone))
@@ -156,8 +160,8 @@ def _union(storages: Collection[Storage], everyone: frozenset[str]) -> frozenset
 
 
 def _strangers(model: Model, everyone: frozenset[str]) -> list[Problem]:
-    named = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values()]
-    named += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values()]
+    named = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
+    named += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
     return [
         Problem(
             "unknown-node",
@@ -167,5 +171,5 @@ def _strangers(model: Model, everyone: frozenset[str]) -> list[Problem]:
             severity=Severity.WARNING,
         )
         for key, title, nodes in named
-        if nodes is not None and nodes - everyone
+        if nodes - everyone
     ]

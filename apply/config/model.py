@@ -108,11 +108,12 @@ class Model:
         return f"{lun.alias} ({wwid})" if lun is not None and lun.alias else wwid
 
 
-def build(document: Document, order: Order, level: int = FIRST) -> Model:
+def build(document: Document, order: Order, level: int = FIRST, settled: Mapping[str, Lun] | None = None) -> Model:
     """The model of a document; never raises.
 
     `order` is (lamport, actor) of each key's value and decides which of two equal aliases stays: the one with the smaller
-    order. A key that is not in it comes first. `level` is the cluster's feature level.
+    order. A key that is not in it comes first. `level` is the cluster's feature level. `settled` are further LUNs, by WWID, that
+    are known to have no problem in this document and to compete with none for a name.
     """
     problems: list[Problem] = []
     sections: dict[str, dict[str, str]] = {}
@@ -123,6 +124,8 @@ def build(document: Document, order: Order, level: int = FIRST) -> Model:
         elif _is_opaque_storage(key, document[key]):
             sections[key] = dict(document[key])
     luns, by_order = _luns(sections, order, problems)
+    if settled:
+        luns = dict(sorted({**settled, **luns}.items()))
     storages = {
         key.removeprefix(STORAGE_PREFIX): _storage(key, options) for key, options in sections.items() if key.startswith(STORAGE_PREFIX)
     }

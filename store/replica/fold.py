@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from store.document import Options, is_config_key
+from store.document import OVERRIDES, Options, is_config_key
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import CHANGE, Edit
 from store.replica.level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
@@ -87,6 +87,18 @@ def _key_weight(key: str, siblings: Siblings) -> int:
     return sum(_weight(key, s) for s in siblings) if _live(siblings) else 0
 
 
+class Winners(NamedTuple):
+    """The values that are in force at one moment and level; nothing in it is ever changed."""
+
+    level: int
+    document: dict[str, Options]
+    """Both documents."""
+    order: dict[str, tuple[int, bytes]]
+    """The rank of each value in them."""
+    others: dict[str, Sibling]
+    """The keys that are in no document."""
+
+
 class Fold:
     """The sibling sets of all keys, and the clock of the edits that made them.
 
@@ -94,7 +106,7 @@ class Fold:
     siblings is not in the map; `level` is the greatest that an edit has written.
     """
 
-    __slots__ = ("_hash", "_siblings", "_values", "_weights", "clock", "lamport", "level")
+    __slots__ = ("_hash", "_moved", "_siblings", "_values", "_weights", "_winners", "clock", "lamport", "level")
 
     def __init__(
         self, clock: Vector | None = None, siblings: Mapping[str, Siblings] | None = None, lamport: int = 0, level: int = FIRST
@@ -108,6 +120,9 @@ class Fold:
         self._hash = 0
         self._values: dict[str, Counter[bytes]] = {}
         """Of the keys with several siblings, how many have each value."""
+        self._winners: Winners | None = None
+        self._moved: dict[str, None] = {}
+        """The keys that were written since `_winners` were worked out; never more than there are keys."""
         for key, found in (siblings or {}).items():
             self.put(key, found)
 
@@ -124,6 +139,10 @@ class Fold:
     def _weigh(self, key: str, weight: int) -> None:
         self._hash = (self._hash - self._weights.get(key, 0) + weight) % _HASH_MODULUS
         self._weights[key] = weight
+        if self._winners is not None:
+            self._moved[key] = None
+            if len(self._moved) > len(self._siblings):
+                self._winners, self._moved = None, {}
 
     def _write(self, edit: Edit, key: str, new: Sibling) -> None:
         """Costs what it replaces, not what stands beside it."""
@@ -185,6 +204,7 @@ class Fold:
         copy.clock, copy.lamport, copy.level = dict(self.clock), self.lamport, self.level
         copy._siblings, copy._weights = dict(self._siblings), dict(self._weights)
         copy._hash, copy._values = self._hash, {key: values.copy() for key, values in self._values.items()}
+        copy._winners, copy._moved = self._winners, dict(self._moved)
         return copy
 
     @property
@@ -208,6 +228,26 @@ class Fold:
         """The sibling that every node applies; None if the key was never written."""
         found = self._siblings.get(key, ())
         return found[0] if len(found) == 1 else in_force(key, found, self.level)  # mostly there is one, and it is asked for all the time
+
+    def winners(self) -> Winners:
+        """All values in force. Only the keys that were written since it was last asked are looked at."""
+        last, keys = self._winners, [*self._moved]
+        if last is None or last.level != self.level:
+            last, keys = Winners(self.level, {}, {}, {}), [*self]
+        sections = {key for key in keys if is_config_key(key) or key == OVERRIDES}
+        document, order = (last.document.copy(), last.order.copy()) if sections else (last.document, last.order)
+        others = last.others.copy()
+        for key in keys:
+            winner = self.winner(key)
+            if winner is None or winner.value is None:
+                for held in (document, order) if key in sections else (others,):
+                    held.pop(key, None)
+            elif key in sections:
+                document[key], order[key] = winner.value, winner.rank
+            else:
+                others[key] = winner
+        self._winners, self._moved = Winners(self.level, document, order, others), {}
+        return self._winners
 
     def value(self, key: str) -> Options | None:
         """The winner's value; None if there is none or it is a deletion."""

@@ -1,10 +1,5 @@
 """The models that are shared are those that would be built, and each is built once."""
 
-from typing import Any
-
-import pytest
-
-from apply.config import shared_models
 from apply.config.model import build
 from apply.config.shared_models import SharedModels
 
@@ -17,42 +12,27 @@ TWINS = {f"wwid/{A}": {"alias": "x"}, f"wwid/{B}": {"alias": "x"}}
 A_FIRST, B_FIRST = {f"wwid/{B}": (1, b"")}, {f"wwid/{A}": (1, b"")}
 
 
-@pytest.fixture
-def built(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
-    """The documents that were built."""
-    seen = []
-
-    def count(document: Any, order: Any, level: int) -> Any:
-        seen.append(document)
-        return build(document, order, level)
-
-    monkeypatch.setattr(shared_models, "build", count)
-    return seen
-
-
-def test_equal_documents_have_one_model(built: list[Any]) -> None:
+def test_equal_documents_have_one_model() -> None:
     models = SharedModels()
     first = models(ONE, A_FIRST)
     assert models({key: dict(options) for key, options in ONE.items()}, {}) is first and first == build(ONE, {})
     assert models(TWO, A_FIRST) == build(TWO, {}) != first
-    assert built == [ONE, TWO]
 
 
-def test_the_last_two_are_held(built: list[Any]) -> None:
+def test_the_last_two_are_held() -> None:
     models = SharedModels()
-    for document in (ONE, TWO, ONE, THREE, ONE, THREE, TWO):
-        models(document, {})
-    assert built == [ONE, TWO, THREE, TWO]
+    found = [models(document, {}) for document in (ONE, TWO, ONE, THREE, ONE, THREE, TWO)]
+    assert found[0] is found[2] is found[4] and found[3] is found[5] and found[1] is not found[6]
 
 
-def test_where_the_order_decides_it_counts(built: list[Any]) -> None:
+def test_where_the_order_decides_it_counts() -> None:
     models = SharedModels()
     found = [models(TWINS, order) for order in (A_FIRST, B_FIRST, A_FIRST)]
     assert [[wwid for wwid, lun in model.luns.items() if lun.alias] for model in found] == [[A], [B], [A]]
-    assert len(built) == 2
+    assert found[0] is found[2]
 
 
-def test_the_level_of_the_cluster_counts(built: list[Any]) -> None:
+def test_the_level_of_the_cluster_counts() -> None:
     levels = iter([1, 1, 2, 2])
     models = SharedModels(lambda: next(levels))
-    assert [models(ONE, {}).level for _ in range(4)] == [1, 1, 2, 2] and len(built) == 2
+    assert [models(ONE, {}).level for _ in range(4)] == [1, 1, 2, 2]

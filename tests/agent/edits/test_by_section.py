@@ -1,0 +1,79 @@
+"""What is worked out from the sections that changed is what the whole document gives."""
+
+from random import Random
+from typing import Any
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from agent.picture.config_view import ConfigView
+from agent.picture.shared_texts import SharedTexts
+from apply.config.model import build
+from apply.config.shared_models import SharedModels
+from store.replica.edits import Edit
+from store.replica.fold import Fold
+from store.replica.level import LEVEL_KEY, level_value
+from store.section_config import config_digest
+
+WWIDS = [*(f"36001405a{n:024x}" for n in range(12)), f"36001405A{0:024x}", "disk", "b\tad"]
+LUNS = [f"wwid/{wwid}" for wwid in WWIDS]
+KEYS = [*LUNS[:-1], "defaults", "overrides", "storage/san", "storage/vg", "storage/top"]
+OPTIONS = {
+    "alias": ["a", "b", "c1", "d", "e", "disk", "b d", "A"],
+    "comment": ["x", "= ä: 5%"],
+    "disable": ["1", "1", "0"],
+    "nodes": ["n1", "n9"],
+    "no-path-retry": ["queue", "5", "7", "bad"],
+    "reservation-key": ["0x1", "file"],
+    "prio": ["const", "iet"],
+    "san-path-err-threshold": ["3"],
+    "newer": ["1"],
+}
+OVERRIDES = ["overrides {\n no_path_retry 5\n prio alua\n}\n", 'blacklist {\n wwid ".*"\n}\n', "broken {"]
+seeds = st.integers(0, 2**32).map(Random)
+
+
+def section(random: Random, key: str) -> dict[str, str]:
+    if key == "overrides":
+        return {"text": random.choice(OVERRIDES)}
+    if key == "defaults":
+        return random.choice([{}, {"no-path-retry": "3"}, {"marginal-pathgroups": "fpin"}, {"prio": "const"}])
+    if key == "storage/san":
+        return {"type": "multipath", **random.choice([{}, {"wwids": ",".join(random.sample(WWIDS[:12], 5))}])}
+    if key.startswith("storage/"):
+        return {"type": "lvm", "vgname": "v", "base": f"{random.choice(['san', 'san', 'vg', 'top'])}:{random.choice(WWIDS[:12])}"}
+    return {name: random.choice(values) for name, values in OPTIONS.items() if random.random() < (0.3 if name == "alias" else 0.12)}
+
+
+def some(random: Random, count: int, keys: list[str] = KEYS) -> dict[str, Any]:
+    return {key: section(random, key) if random.random() < 0.7 else None for key in random.sample(keys, count)}
+
+
+def write_into(fold: Fold, changes: Any, actor: bytes = b"a", *, seen: bool = True) -> None:
+    fold.apply(Edit(actor, fold.clock.get(actor, 0) + 1, dict(fold.clock) if seen else {}, fold.lamport + 1, "n1", 0.0, changes))
+
+
+@settings(max_examples=2 * settings().max_examples)
+@given(seeds)
+def test_the_next_view_is_the_one_that_is_made_anew(random: Random) -> None:
+    fold, texts = Fold(), SharedTexts()
+    models = SharedModels(lambda: fold.level)
+    write_into(fold, some(random, 15))
+    for step in range(12):
+        changes = some(random, random.choice([1, 1, 3]), [*KEYS, LUNS[-1], "ack/n1/x"])
+        write_into(fold, {LEVEL_KEY: level_value(3)} if step == 8 else changes, random.choice([b"a", b"b"]), seen=random.random() < 0.7)
+        fold = fold.copy() if step == 4 else fold
+        view = ConfigView(fold, ["n1"], {}, models, texts=texts)
+        anew = ConfigView(Fold(fold.clock, {key: fold.siblings(key) for key in fold}, level=fold.level), ["n1"], {})
+        assert (view.document, view.order, view.acks) == (anew.document, anew.order, anew.acks)
+        assert view.model == anew.model and [*view.model.luns] == [*anew.model.luns]
+        assert view.digest == config_digest(anew.document)
+
+
+def test_luns_that_do_not_change_stay_the_same_objects() -> None:
+    models, document = SharedModels(), {key: {"comment": "x"} for key in LUNS[:4]}
+    first = models(document, {}).luns[WWIDS[0]]
+    for key in (LUNS[1], LUNS[5], "defaults", "overrides", "storage/san"):
+        models({}, {})  # a draft that is not made
+        document = {**document, key: section(Random(1), key)}
+        assert models(document, {}).luns[WWIDS[0]] is first and models(document, {}) == build(document, {})
