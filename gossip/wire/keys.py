@@ -8,15 +8,14 @@ import hashlib
 import stat
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import lru_cache
 from pathlib import Path
 
 import zmq
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from zmq.utils import z85
 
 from gossip.wire.addresses import is_curve_key
+from gossip.wire.ed25519 import Signer
+from gossip.wire.ed25519 import verify as verify
 from store import durable
 from store.codes.files import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
@@ -32,7 +31,6 @@ _PURPOSE = {
     SIGNING_FILE: "signs this node's edits and health (Ed25519)",
 }
 _FILE_MAX_BYTES = 4096
-_PUBLIC_KEY_CACHE = 4096  # two for each member of the largest cluster, so rotation fits too
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,34 +43,34 @@ class NodeKeys:
     join_secret: str = field(repr=False)
     signing_public: bytes
     signing_secret: bytes = field(repr=False)
-    _signer: Ed25519PrivateKey = field(init=False, repr=False, compare=False)
+    _signer: Signer = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "_signer", Ed25519PrivateKey.from_private_bytes(self.signing_secret))
+        object.__setattr__(self, "_signer", Signer(self.signing_secret))
 
     @classmethod
     def generate(cls) -> "NodeKeys":
         """Make new keys from the operating system's random source."""
         mesh_public, mesh_secret = zmq.curve_keypair()
         join_public, join_secret = zmq.curve_keypair()
-        signer = Ed25519PrivateKey.generate()
+        signer = Signer.generate()
         return cls(
             mesh_public.decode(),
             mesh_secret.decode(),
             join_public.decode(),
             join_secret.decode(),
-            signer.public_key().public_bytes_raw(),
-            signer.private_bytes_raw(),
+            signer.public,
+            signer.secret,
         )
 
     @classmethod
     def succeeding(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
         """New keys for the member of this name and actor, and the proof that it holds the mesh key: see `store.replica.succession`."""
-        prover = Ed25519PrivateKey.generate()
-        secret = z85.encode(hashlib.sha512(prover.private_bytes_raw()).digest()[:32])  # RFC 8032, 5.1.5
+        prover = Signer.generate()
+        secret = z85.encode(hashlib.sha512(prover.secret).digest()[:32])  # RFC 8032, 5.1.5
         keys = replace(cls.generate(), mesh_public=zmq.curve_public(secret).decode(), mesh_secret=secret.decode())
         claim = possession(former, successor_actor(name, keys.signing_public, keys.mesh_public))
-        return keys, prover.public_key().public_bytes_raw() + prover.sign(claim)
+        return keys, prover.public + prover.sign(claim)
 
     def files(self) -> dict[str, bytes]:
         """What the three files hold, by name."""
@@ -127,20 +125,6 @@ class NodeKeys:
     def sign(self, data: bytes) -> bytes:
         """The Ed25519 signature of `data` (64 bytes; deterministic, RFC 8032)."""
         return self._signer.sign(data)
-
-
-def verify(public: bytes, data: bytes, signature: bytes) -> bool:
-    """Whether `signature` is `public`'s Ed25519 signature of `data`; any malformed argument is simply False."""
-    try:
-        _public_key(public).verify(signature, data)
-    except (InvalidSignature, ValueError):
-        return False
-    return True
-
-
-@lru_cache(maxsize=_PUBLIC_KEY_CACHE)
-def _public_key(public: bytes) -> Ed25519PublicKey:
-    return Ed25519PublicKey.from_public_bytes(public)
 
 
 def _render(name: str, public: str, secret: str) -> bytes:
@@ -199,7 +183,7 @@ def _load_signing(path: Path) -> tuple[bytes, bytes]:
         public = secret = b""
     if len(public) != 32 or len(secret) != 32:
         raise _malformed(path, "an Ed25519 key is 64 hexadecimal digits")
-    if Ed25519PrivateKey.from_private_bytes(secret).public_key().public_bytes_raw() != public:
+    if Signer(secret).public != public:
         raise _mismatch(path)
     return public, secret
 

@@ -198,7 +198,7 @@ def test_a_closed_stream_is_as_one_that_leads_nowhere(fake_agent: Any, tmp_path:
     assert "standard input: there is no section in it" in result.stderr
 
 
-HEAVY = ("rich", "sqlalchemy", "zmq", "starlette", "cryptography", "asyncio", "msgspec", "email", "http.client", "pathlib")
+HEAVY = ("rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")
 
 
 def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
