@@ -14,7 +14,7 @@ from starlette.routing import Route
 from starlette.types import Receive, Scope, Send
 
 from agent import __version__
-from agent.access.clients import require_writer
+from agent.access.clients import Client, require_writer
 from agent.api.catching_up import CatchingUp, is_caught_up
 from agent.api.errors import http_error, pathmesh_error, unforeseen
 from agent.api.operations import (
@@ -103,16 +103,30 @@ class _Endpoint:
         request = Request(with_plain_query(scope), receive, send)
         operation = self._operations["GET" if request.method == "HEAD" else request.method]
         check_query(request, operation.query)
-        if operation.access is Access.WRITE:
-            client = await require_writer(request, self._node.settings.api.admin_group)
-            by = {"session": client.session} if client.session else {}
-            if operation.method != "GET" and operation.body is None and not operation.text:
-                await check_no_body(request, operation.query)
-            _log.info("write", method=operation.method, path=masked(request.url.path), uid=client.uid, pid=client.pid, **by)
+        if operation.access is Access.READ:
+            await self._answer(operation, request, send)
+            return
+        client = await require_writer(request, self._node.settings.api.admin_group)
+        if operation.method != "GET" and operation.body is None and not operation.text:
+            await check_no_body(request, operation.query)
+        if not operation.digest:
+            _note_write(operation, request, client)
+        try:
+            await self._answer(operation, request, send)
+        finally:
+            if operation.digest:  # an edit does not wait for its line
+                _note_write(operation, request, client)
+
+    async def _answer(self, operation: Operation, request: Request, send: Send) -> None:
         if not operation.at_once:
             await self._start.wait()
         response = await operation.handler(self._node, request)
-        await response(scope, receive, send)
+        await response(request.scope, request.receive, send)
+
+
+def _note_write(operation: Operation, request: Request, client: Client) -> None:
+    by = {"session": client.session} if client.session else {}
+    _log.info("write", method=operation.method, path=masked(request.scope["path"]), uid=client.uid, pid=client.pid, **by)
 
 
 @cache

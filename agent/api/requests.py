@@ -156,6 +156,8 @@ def check_query(request: Request, known: Collection[Query]) -> None:
     That is a parameter which the operation does not know (a misspelt `dry_run` must not write), one that is said twice with two values,
     and a flag that is neither true nor false.
     """
+    if not request.scope["query_string"]:
+        return
     kinds = dict(known)
     said: dict[str, str] = {}
     for name, text in request.query_params.multi_items():

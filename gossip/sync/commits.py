@@ -102,8 +102,8 @@ class Commits:
             state.alarm(ENDED_WRITES, f"edits came that {listed(fell, 5)} wrote without being a member: they change nothing")
         self._intake.landed()
         own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request(signed) in self._requests]
-        self._pull.push((signed.raw for signed in own), self._mesh.eager_keys())
         if own:
+            self._pull.push((signed.raw for signed in own), self._mesh.eager_keys())
             self._pull.announce(own[-1].raw, now_ms)
         for signed in own:
             state.effects.append(Accepted(self._requests.pop(_request(signed)), signed.dot))

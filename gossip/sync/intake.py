@@ -136,7 +136,7 @@ class Intake:
 
     def next_batch(self) -> tuple[tuple[SignedEdit, ...], int]:
         """What to commit now, and how many edits were refused (see `Admission`). Empty while a batch is in flight."""
-        if self.in_flight:
+        if self.in_flight or not self.waiting:
             return (), 0
         batch: list[SignedEdit] = list(self._own)
         self._own.clear()

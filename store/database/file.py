@@ -6,7 +6,6 @@ written and may be lost with the power). WAL, and `BEGIN IMMEDIATE` by the `begi
 into a write, whatever `busy_timeout` says. Only questions for history and events go another way: `store.database.reader`.
 """
 
-import asyncio
 import fcntl
 import logging
 import os
@@ -14,7 +13,6 @@ import sqlite3
 import stat
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
@@ -39,6 +37,7 @@ from store.database.quarantine import set_aside
 from store.database.reader import Reader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import bring_up_to_date
+from store.database.worker import Worker
 from store.errors import UnavailableError
 from store.failpoints import reach
 from store.replica.clocks import Dot
@@ -68,13 +67,13 @@ class Loaded:
 class Database:
     """The open file. Every method may raise UnavailableError with `database-…` codes; after one, nothing of that call was kept."""
 
-    def __init__(self, path: Path, engines: tuple[Engine, Engine], lock: IO[bytes], executor: ThreadPoolExecutor, reader: Reader) -> None:
+    def __init__(self, path: Path, engines: tuple[Engine, Engine], lock: IO[bytes], worker: Worker, reader: Reader) -> None:
         self.path = path
         self._reader = reader
         self._engines = engines
         self._durable, self._relaxed = (engine.connect() for engine in engines)
         self._lock = lock
-        self._executor = executor
+        self._worker = worker
         self._insert_edits = str(insert(edits).compile(self._durable))
         self._driver = cast(sqlite3.Connection, self._durable.connection.driver_connection)
         self._event_bounds: EventBounds | None = None
@@ -95,11 +94,11 @@ class Database:
 
         A file that some other program holds locked is waited for up to `busy_ms`, now and at every later call.
         """
-        executor = ThreadPoolExecutor(1, thread_name_prefix="store")
+        worker = Worker()
         try:
-            return await asyncio.get_running_loop().run_in_executor(executor, _open, cls, state_dir, executor, busy_ms)
+            return await worker.run(_open, cls, state_dir, worker, busy_ms)
         except BaseException:
-            executor.shutdown(wait=False)
+            worker.end()
             raise
 
     async def load(self) -> Loaded:
@@ -172,8 +171,8 @@ class Database:
     async def close(self) -> None:
         """Close the file; what was committed stays."""
         await self._reader.close()  # first: the last connection empties the WAL into the file, and must be able to write
-        await asyncio.get_running_loop().run_in_executor(self._executor, self._close)
-        self._executor.shutdown(wait=True)
+        await self._worker.run(self._close)
+        self._worker.end()
 
     async def _read(self, query: Executable) -> list[Any]:
         try:
@@ -184,7 +183,7 @@ class Database:
     # -- on the store's thread ----------------------------------------------------------------------------------------
 
     async def _run(self, function: Callable[..., _Result], *arguments: Any) -> _Result:
-        return await asyncio.get_running_loop().run_in_executor(self._executor, self._mapped, function, arguments)
+        return await self._worker.run(self._mapped, function, arguments)
 
     def _mapped(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         try:
@@ -292,7 +291,7 @@ class DatabaseRecords:
         await self._database.change_records(kind, put, delete)
 
 
-def _open(cls: type[Database], state_dir: Path, executor: ThreadPoolExecutor, busy_ms: int) -> Database:
+def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) -> Database:
     path = state_dir / FILE_NAME
     try:
         state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -314,7 +313,7 @@ def _open(cls: type[Database], state_dir: Path, executor: ThreadPoolExecutor, bu
         bring_up_to_date(engines[0], path)
         path.chmod(0o600)
         _check(engines[0], path)
-        return cls(path, engines, lock, executor, Reader(path, busy_ms))
+        return cls(path, engines, lock, worker, Reader(path, busy_ms))
     except BaseException as fault:
         for engine in engines:
             engine.dispose()

@@ -15,7 +15,7 @@ import msgspec
 from store.limits import limit
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import Edit, SignedEdit, Verify
-from store.replica.level import FIRST, LEVEL_KEY, TRUST, KindIs, judge_kind, read_level
+from store.replica.level import FIRST, KIND_LEVELS, LEVEL_KEY, TRUST, KindIs, judge_kind, read_level
 from store.replica.members import EVICTED, MEMBER_PREFIX, Ending, Member, MemberState, Role, may_author, read_member, registered, value_size
 from store.replica.succession import VOTE_BYTES, majority, possesses, predecessor, successor, voters, votes_in
 from store.replica.trust import Deed, End, Entrance, Trust
@@ -71,7 +71,10 @@ class Authors:
         return self._seen(edit.owner, edit)
 
     def _seen(self, actor: Actor, edit: Edit) -> Author | None:
-        found = [a for a in self.known.get(actor, ()) if covers(edit.context, a.by) or a.by == edit.dot]
+        admitted = self.known.get(actor, ())
+        if len(admitted) == 1 and covers(edit.context, admitted[0].by):
+            return admitted[0]
+        found = [a for a in admitted if covers(edit.context, a.by) or a.by == edit.dot]
         if len(found) > 1 and self.level(edit) >= TRUST:
             # A lamport number is its author's word: by that an evicted admin could have given anybody another key, for good.
             trust, entrances = self.trust.at(edit.context), {a: self._entrances[actor, a.by] for a in found}
@@ -107,6 +110,8 @@ class Authors:
 
     def successor(self, edit: Edit) -> Member | None:
         """As whom the edit's owner goes on, if it is a succession."""
+        if len(edit.changes) != 1 or not next(iter(edit.changes)).startswith(MEMBER_PREFIX):
+            return None
         author = self.of(edit)
         member = successor(author.name, edit) if author is not None else None
         if member is None or self.level(edit) < TRUST or any(covers(edit.context, a.by) for a in self.known.get(member.actor, ())):
@@ -115,8 +120,7 @@ class Authors:
 
     def proves(self, edit: Edit, verify: Verify) -> bool:
         """Whether the signatures inside the edit are good: those of a succession."""
-        author, member = self.of(edit), self.successor(edit)
-        if author is None or member is None:
+        if (member := self.successor(edit)) is None or (author := self.of(edit)) is None:
             return True
         if member.role is not author.role:
             members, votes = self.members_at(edit.context), votes_in(edit.changes[MEMBER_PREFIX + member.name] or {})
@@ -166,7 +170,7 @@ class Authors:
 
     def kind(self, edit: Edit) -> KindIs:
         """What the edit's kind is to this version."""
-        return judge_kind(edit.kind, self.level_at(edit.context))
+        return KindIs.KNOWN if KIND_LEVELS.get(edit.kind) == FIRST else judge_kind(edit.kind, self.level_at(edit.context))
 
     def excess(self, edit: Edit) -> int:
         """How many edits beyond its rights its owner had written in the edit's past."""

@@ -70,7 +70,7 @@ class Edit(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def dot(self) -> Dot:
-        return Dot(self.actor, self.counter)
+        return tuple.__new__(Dot, (self.actor, self.counter))  # asked for all the time: without the named tuple's own constructor
 
     @property
     def owner(self) -> Actor:
