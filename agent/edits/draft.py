@@ -3,24 +3,28 @@
 Nothing here asks the node anything: a large draft is worked out on a thread of its own, from what does not change meanwhile.
 """
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from itertools import accumulate, pairwise
 
 from agent.edits.difference import difference
 from agent.edits.lun_changes import LunChange, lun_changes
+from agent.picture.shared_texts import SharedTexts
+from apply.config.excerpt import Excerpt, are_few
 from apply.config.expected_nodes import expected_nodes
 from apply.config.login_portals import Allowed, left_behind, waiting
-from apply.config.model import Model, build
+from apply.config.model import Model, Order, build
 from apply.config.parts import Indivisible, edit_bytes, in_parts
 from apply.config.shared_models import Build, SharedModels
 from apply.config.sightings import NOBODY, Hosts
 from apply.config.unseen import nobody_sees
-from apply.config.validate import canonical, check_edit
+from apply.config.validate import canonical, check_edit, check_excerpt, enough_to_check
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
 from store.document import OVERRIDES, STORAGE_PREFIX, Changes, Document, is_config_key
+from store.errors import UsageError
+from store.limits import limit
 from store.section_config import text_digest
 
 
@@ -30,7 +34,7 @@ class Known:
 
     hosts: Hosts
     models: Build
-    texts: Callable[[Document], str]
+    texts: SharedTexts
     """The canonical text of a document."""
     members: Collection[str]
     portals: Allowed | None = None
@@ -49,6 +53,8 @@ class Draft:
     problems: tuple[Problem, ...]
     parts: tuple[Changes, ...]
     """The edits that make it; none if nothing changes, or if it must be refused."""
+    excerpt: Excerpt | None = None
+    """The sections by which it was judged, if those were not all."""
 
     @property
     def errors(self) -> list[Problem]:
@@ -78,14 +84,11 @@ def draft(before: Document, changes: Changes, known: Known, most: int, *, whole:
     `whole`: all of them are made, in one edit, even where nothing changes. `stored`: these values were stored once; of an option that does
     nothing it is told then, and nothing is refused for it. Raises UsageError if they cannot be made at all.
     """
-    values = canonical({key: value for key, value in changes.items() if value is not None and in_document(key)})
-    changes = {key: values.get(key) if in_document(key) else value for key, value in changes.items()}
-    if not whole:
-        changes = {key: value for key, value in changes.items() if not in_document(key) or before.get(key) != value}
+    changes = _left(before, changes, whole=whole)
     after = _changed(before, changes)
     problems = (*check_edit(before, after, known.hosts, known.models), *_of_portals(before, after, changes, known))
     if stored:
-        problems = tuple(replace(p, severity=Severity.WARNING) if p.code == DETECTED_INSTEAD else p for p in problems)
+        problems = _as_stored(problems)
     if stored and whole:  # one side of a conflict: it may be in force, and the conflict must be able to end
         problems = tuple(replace(p, severity=Severity.WARNING) if p.code == OVERRIDES_ACCESS else p for p in problems)
     found = Draft(changes, after, problems, ())
@@ -96,20 +99,50 @@ def draft(before: Document, changes: Changes, known: Known, most: int, *, whole:
     return replace(found, parts=parts)
 
 
+def small_draft(before: Document, order: Order, changes: Changes, known: Known, *, stored: bool = False) -> Draft | None:
+    """What `draft` gives, at the cost of the few sections that change; None if it cannot be told by them, or may not fit into one edit."""
+    if not are_few(changes):
+        return None
+    changes = _left(before, changes)
+    after = _changed(before, changes)
+    try:
+        text = known.texts(before)
+    except UsageError:
+        return None
+    part = enough_to_check(known.models(before, order), text, before, after, changes)
+    if part is None or edit_bytes(changes) > limit("edit_bytes") // 8:  # the rest holds the longest context and reason
+        return None
+    problems = (*check_excerpt(part, known.hosts), *_of_portals(before, after, changes, known))
+    found = Draft(changes, after, _as_stored(problems) if stored else problems, (), part)
+    return found if found.errors or not changes else replace(found, parts=(changes,))
+
+
+def _left(before: Document, changes: Changes, *, whole: bool = False) -> Changes:
+    """The changes as they are stored; without those that change nothing, unless they are made `whole`."""
+    values = canonical({key: value for key, value in changes.items() if value is not None and in_document(key)})
+    changes = {key: values.get(key) if in_document(key) else value for key, value in changes.items()}
+    return {key: value for key, value in changes.items() if whole or not in_document(key) or before.get(key) != value}
+
+
+def _as_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
+    return tuple(replace(p, severity=Severity.WARNING) if p.code == DETECTED_INSTEAD else p for p in problems)
+
+
 def outcome(before: Document, made: Draft, known: Known) -> Outcome:
     """What comes of a draft."""
-    _, expected = expected_nodes(known.models(made.after, {}), known.members)
-    old, new = (known.texts(document) for document in (before, made.after))
+    _, expected = expected_nodes(made.excerpt.new if made.excerpt else known.models(made.after, {}), known.members)
+    old, new = (known.texts.by_section(document) for document in (before, made.after))
+    had = {key: before[key] for key in made.changes if key in before}
     return Outcome(
-        text_digest(new),
+        text_digest(new.whole),
         text_digest(made.after.get(OVERRIDES, {}).get("text", "")),
         (
             *made.problems,
             *(problem for problem in expected if problem.key in made.changes),
-            *nobody_sees(before, made.after, known.hosts),
+            *(nobody_sees(before, made.after, known.hosts) if len(had) < len(made.changes) else ()),
         ),
-        difference(before, made.after, old, new),
-        lun_changes(before, made.after),
+        difference(old, new, made.changes),
+        lun_changes(had, made.after),
     )
 
 
@@ -128,7 +161,13 @@ def _storages(document: Document) -> Model:
 
 
 def _changed(document: Document, changes: Changes) -> Document:
-    return {key: value for key, value in {**document, **changes}.items() if value is not None and in_document(key)}
+    after = dict(document)
+    for key, value in changes.items():
+        if value is None:
+            after.pop(key, None)
+        elif in_document(key):
+            after[key] = value
+    return after
 
 
 def _check_parts(before: Document, parts: Collection[Changes], most: int) -> None:

@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from agent.edits.aside import aside
-from agent.edits.draft import Draft, Known, Outcome, draft, in_document, outcome
+from agent.edits.draft import Draft, Known, Outcome, draft, in_document, outcome, small_draft
 from agent.edits.emptying import check_overrides_replaced, check_replaced
 from agent.edits.hosts_seen import HostsSeen
 from agent.edits.lun_changes import LunChange
@@ -295,11 +295,17 @@ class Writer:
                 changes = {key: value for key, value in changes.items() if in_document(key) or fold.value(key) != value}
             before, clock = self._picture.config.document, dict(fold.clock)
             large = len(before) + len(changes) > AT_ONCE
-            judge, room = self._known(beside=beside and large), self._engine.room(_edit({}, reason, kind, covers))
+            judge = self._known(beside=large)
+            made = small_draft(before, self._picture.config.order, changes, judge, stored=known) if covers is None else None
+            if made is not None:
+                large = large and not made.changes.keys() <= before.keys()  # a new LUN is looked for among all that nodes see
+                break
+            room = self._engine.room(_edit({}, reason, kind, covers))
             work = partial(draft, before, changes, judge, room, whole=covers is not None, stored=known)
             made = await aside(work) if beside and large else work()
             if not (beside and large) or self._engine.replica.fold.clock == clock:
                 break
+        assert made is not None, "the last try gives one"
         if made.errors:
             raise Refused(made.errors)
         edits = [_edit(part, reason, kind, covers) for part in made.parts]

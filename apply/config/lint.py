@@ -74,7 +74,7 @@ def keeping_name(wwid: str, name: str) -> str:
 
 def unsupported(model: Model, hosts: Hosts) -> list[Problem]:
     """What the oldest tools in the cluster do not know, and what is therefore left out on that node."""
-    oldest = hosts.oldest_tools()
+    oldest = hosts.oldest_tools() if model.defaults or any(lun.options for lun in model.luns.values()) else None
     if oldest is None:
         return []
     version, node = oldest

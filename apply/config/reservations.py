@@ -16,9 +16,14 @@ KEY_PER_NODE = advice(SHARED_KEY)
 _FROM_EACH_NODE = (None, "file")
 
 
+def keyed_luns(model: Model) -> list[str]:
+    """The names of the LUNs whose sections hold a key."""
+    return [lun.alias or lun.wwid for lun in model.luns.values() if lun.options.get("reservation_key") not in _FROM_EACH_NODE]
+
+
 def shared_keys(model: Model) -> Iterator[Problem]:
     """Whether a key is stored that all nodes have then. It stays as it is: maps may be registered with it."""
-    keyed = [lun.alias or lun.wwid for lun in model.luns.values() if lun.options.get("reservation_key") not in _FROM_EACH_NODE]
+    keyed = keyed_luns(model)
     sections = (model.defaults, read(model.overrides).merged("defaults"))
     for_all = any(section.get("reservation_key") not in _FROM_EACH_NODE for section in sections)
     if keyed or for_all:

@@ -25,18 +25,19 @@ class _Made(NamedTuple):
         return (self.document is document or self.document == document) and (not self.model.by_order or self.order == order)
 
     def patched(self, document: Document, order: Order, changed: set[str]) -> Model | None:
-        """The model of a document in which a few LUNs changed, and no problem comes or goes; None for any other."""
+        """The model of a document in which a few sections changed, and no problem comes or goes; None for any other."""
         if self.model.by_order and not differing(self.order, order) <= changed:
             return None
         part = excerpt(self.model, self.document, document, changed)
         if part is None or part.old.problems != part.new.problems:
             return None
-        luns = {**self.model.luns, **part.new.luns}
+        luns = {**self.model.luns, **{wwid: lun for wwid, lun in part.new.luns.items() if WWID_PREFIX + wwid in changed}}
         for wwid in part.old.luns.keys() - part.new.luns.keys():
             del luns[wwid]
         if part.new.luns.keys() - part.old.luns.keys():
             luns = {wwid: luns[wwid] for wwid in sorted(luns)}
-        return replace(self.model, luns=luns, empty=part.new.empty and not any(lun.enabled for lun in luns.values()))
+        storages = self.model.storages if all(key.startswith(WWID_PREFIX) for key in changed) else part.new.storages
+        return replace(self.model, luns=luns, storages=storages, empty=part.new.empty and not any(lun.enabled for lun in luns.values()))
 
     def rebuilt(self, document: Document, order: Order, changed: set[str]) -> Model:
         """The model of any other document."""

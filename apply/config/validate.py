@@ -4,14 +4,16 @@ Only what the edit itself brings in counts. A document may hold faults already (
 never stand in the way of an unrelated change.
 """
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from apply.config import detection
 from apply.config.defaults_reach import remarks_on_defaults
+from apply.config.excerpt import Excerpt, excerpt
 from apply.config.lint import advise_change, lint, unsupported
 from apply.config.model import Model, build
 from apply.config.overrides_effects import hiding, remarks
+from apply.config.reservations import keyed_luns
 from apply.config.shared_models import Build
 from apply.config.sightings import NOBODY, Hosts
 from apply.options.lookup import storage_scope
@@ -20,11 +22,12 @@ from apply.options.problems import Problem
 from apply.options.written import option_name, option_value
 from apply.syntax import overrides as overrides_text
 from apply.syntax.overrides import bounded
+from apply.syntax.reader import read
 from store.codes.entry import Severity
 from store.codes.settings import OVERRIDES_ACCESS
-from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
+from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, differing
 from store.errors import UsageError, listed
-from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write
+from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section
 
 # From another node these may come from a newer version and are kept; here they are mistakes.
 _UNKNOWN = frozenset({"unknown-option", "unknown-section", "unknown-storage-type"})
@@ -43,19 +46,46 @@ def check_edit(before: Document, after: Document, hosts: Hosts = NOBODY, models:
     """The problems that an edit brings in; with an ERROR among them it must be refused. `hosts` is what the nodes say."""
     if (beyond := _too_many(before, after)) is not None:
         return [beyond]  # all else costs the more the more there are
-    changed = {key for key in {*before, *after} if before.get(key) != after.get(key)}
     # Of two LUNs with one alias the one just edited is to blame.
-    order = {key: (1 if key in changed else 0, b"") for key in {*before, *after}}
-    old, new = models(before, order), models(after, order)
-    known = {*old.problems, *_advice(old, hosts)}
+    order = dict.fromkeys(before, (0, b"")) | dict.fromkeys(differing(before, after), (1, b""))
+    return _brought_in(before, after, models(before, order), models(after, order), hosts, [*_limits(before, after)])
+
+
+def enough_to_check(model: Model, text: str, before: Document, after: Document, changed: Collection[str]) -> Excerpt | None:
+    """An excerpt of which `check_excerpt` says all that `check_edit` would of the whole; None if there is none.
+
+    `model` and the canonical `text` are those of `before`. A check that counts or compares several LUNs must be minded here.
+    """
+    part = excerpt(model, before, after, changed)
+    if part is None or keyed_luns(part.old) or keyed_luns(part.new):
+        return None
+    for keyword in {setting.keyword for section in read(model.overrides).sections("overrides") for setting in section.children}:
+        old, new = ({w: lun.options[keyword] for w, lun in each.luns.items() if keyword in lun.options} for each in (part.old, part.new))
+        if old != new:  # the LUNs for which an override does not hold are counted
+            return None
+    size, unwritable = _size(part.after)
+    if unwritable or size + len(text if text.isascii() else text.encode()) > MAX_CONFIG_BYTES:
+        return None
+    return None if len(after) > max(MAX_WWIDS, len(before)) and _too_many(before, after) else part
+
+
+def check_excerpt(part: Excerpt, hosts: Hosts) -> list[Problem]:
+    """The problems that an edit brings in, by what is `enough_to_check`."""
+    return _brought_in(*part, hosts, [])
+
+
+def _brought_in(before: Document, after: Document, old: Model, new: Model, hosts: Hosts, beyond: list[Problem]) -> list[Problem]:
+    """`beyond` are the problems with the bounds of the whole."""
+    for_all = (old.defaults, old.overrides) != (new.defaults, new.overrides)
+    known = {*old.problems, *_advice(old, hosts, of_defaults=for_all)}
     found = [
         *(_told_by_removal(problem, before, after) for problem in new.problems if problem.code != OVERRIDES_ACCESS),
         *(overrides_text.check_new(new.overrides) if new.overrides != old.overrides else ()),
         *_taken_away(before, after, new),
         *_under_proxmox(before, after, hosts),
-        *_limits(before, after),
+        *beyond,
     ]
-    found += [*_advice(new, hosts), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
+    found += [*_advice(new, hosts, of_defaults=for_all), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
     return [
         replace(problem, severity=Severity.ERROR) if problem.code in _UNKNOWN else detection.refused(problem, before, after)
         for problem in dict.fromkeys(found)
@@ -116,12 +146,12 @@ def _under_proxmox(before: Document, after: Document, hosts: Hosts) -> Iterator[
             )
 
 
-def _advice(model: Model, hosts: Hosts) -> list[Problem]:
+def _advice(model: Model, hosts: Hosts, *, of_defaults: bool) -> list[Problem]:
     return [
         *lint(model),
         *unsupported(model, hosts),
         *remarks(model, hosts),
-        *remarks_on_defaults(model, hosts),
+        *(remarks_on_defaults(model, hosts) if of_defaults else ()),
         *detection.ignored(model, hosts),
     ]
 
@@ -165,7 +195,7 @@ def _size(document: Document) -> tuple[int, list[Problem]]:
     size, problems = 0, []
     for key in config_keys(document):
         try:
-            size += len(write({key: document[key]}).encode())
+            size += len(write_section(key, document[key]).encode())
         except UsageError as error:
             problems.append(Problem(error.code, key, error.message))
     return size, problems

@@ -256,6 +256,8 @@ async def delete_wwid(node: Node, request: Request) -> Response:
 
 def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
     """The key of the LUN that a text names, however it does; UsageError `not-found` if it is not allow-listed."""
+    if WWID_PREFIX + text in node.picture.config.document:  # a section's own letters go before all other names
+        return WWID_PREFIX + text
     names = lun_names(node.picture)
     wwid = names.existing(text, writing=writing)
     if WWID_PREFIX + wwid in node.picture.config.document:
@@ -341,7 +343,7 @@ def _config_key(node: Node, change: ChangeBody) -> str:
     """The key of a change, of a LUN by its WWID."""
     if not is_config_key(change.key):
         raise UsageError(f"key {change.key[:80]!r} is none: it must be `defaults`, `wwid/<WWID>` or `storage/<id>`", code="malformed")
-    if not change.key.startswith(WWID_PREFIX):
+    if not change.key.startswith(WWID_PREFIX) or change.key in node.picture.config.document:
         return change.key
     text = change.key.removeprefix(WWID_PREFIX)
     return _lun_key(node, text) if change.remove else WWID_PREFIX + lun_names(node.picture).new(text)

@@ -1,19 +1,28 @@
 """What is worked out from the sections that changed is what the whole document gives."""
 
+from dataclasses import replace
 from random import Random
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from agent.edits import writer
+from agent.edits.draft import Known, draft, outcome, small_draft
+from agent.edits.writer import Expected
 from agent.picture.config_view import ConfigView
 from agent.picture.shared_texts import SharedTexts
+from apply.config import validate
 from apply.config.model import build
 from apply.config.shared_models import SharedModels
+from apply.config.sightings import Array, NoHosts, Sighting
+from apply.files.line_diff import Piece, unified
+from store.document import config_keys
 from store.replica.edits import Edit
 from store.replica.fold import Fold
 from store.replica.level import LEVEL_KEY, level_value
-from store.section_config import config_digest
+from store.section_config import config_digest, for_people, write
 
 WWIDS = [*(f"36001405a{n:024x}" for n in range(12)), f"36001405A{0:024x}", "disk", "b\tad"]
 LUNS = [f"wwid/{wwid}" for wwid in WWIDS]
@@ -77,3 +86,58 @@ def test_luns_that_do_not_change_stay_the_same_objects() -> None:
         models({}, {})  # a draft that is not made
         document = {**document, key: section(Random(1), key)}
         assert models(document, {}).luns[WWIDS[0]] is first and models(document, {}) == build(document, {})
+
+
+class Telling(NoHosts):
+    """Hosts that have something to say of every LUN."""
+
+    def oldest_tools(self) -> Any:
+        return (0, 7, 0), "n1"
+
+    def sightings(self, wwid: str) -> Any:
+        return [Sighting("n1", "V", "P", ("sda",), name="old")]
+
+    def seen(self) -> Any:
+        return WWIDS[:5]
+
+    def proxmox_storages(self) -> Any:
+        return dict.fromkeys(WWIDS, ("pve",))
+
+    def array_of(self, wwid: str) -> Any:
+        return Array("V", "P", {}, alua=True)
+
+
+def pieces(document: Any) -> list[Piece]:
+    return [Piece(key, for_people(write({key: document[key]})).splitlines()) for key in config_keys(document)]
+
+
+@settings(max_examples=2 * settings().max_examples)
+@given(seeds, st.booleans())
+def test_an_edit_of_a_few_sections_is_judged_as_by_the_whole(random: Random, stored: bool) -> None:
+    before = {key: value for key, value in some(random, len(KEYS)).items() if value is not None}
+    known = Known(Telling(), build, SharedTexts(), ["n1", "n2"])
+    for _ in range(10):
+        changes = some(random, random.choice([1, 1, 2, 4]), [*LUNS, *KEYS[-3:]])
+        small = small_draft(before, {}, changes, known, stored=stored)
+        if small is not None:
+            whole, told = draft(before, changes, known, 10**6, stored=stored), outcome(before, small, known)
+            assert replace(small, excerpt=None) == whole and told == outcome(before, whole, known)
+            assert told.diff.splitlines() == [*unified(pieces(before), pieces(whole.after), "config (now)", "config (after)")]
+
+
+@pytest.mark.parametrize(("bound", "value"), [("MAX_WWIDS", 3), ("MAX_CONFIG_BYTES", 150)])
+def test_the_bounds_of_the_whole_are_not_judged_by_a_part(monkeypatch: pytest.MonkeyPatch, bound: str, value: int) -> None:
+    edit = ({key: {} for key in LUNS[:3]}, {}, {LUNS[3]: {}}, Known(NoHosts(), build, SharedTexts(), []))
+    assert small_draft(*edit) is not None
+    monkeypatch.setattr(validate, bound, value)
+    assert small_draft(*edit) is None
+
+
+@pytest.mark.anyio
+async def test_one_lun_among_many_is_written_without_judging_all(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = memory_cluster("n1")["n1"]
+    await node.writer.replace({f"wwid/36001405b{n:024x}": {} for n in range(300)}, Expected())
+    monkeypatch.delattr(writer, "draft")
+    for value in ({}, {"comment": "x" * 10_000}, {"alias": "other"}, None):
+        written = await node.writer.change({LUNS[0]: value}, Expected())
+        assert written.edit is not None and written.digest == config_digest(node.picture.config.document)

@@ -7,12 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.edits import difference as module
-from store.document import OVERRIDES, WWID_PREFIX, Document
+from agent.picture.shared_texts import Text
+from store.document import OVERRIDES, WWID_PREFIX, Document, differing
 from store.section_config import write
 
 
 def difference(before: Document, after: Document) -> str:
-    return module.difference(before, after, write(before), write(after))
+    return module.difference(Text({}).of(before), Text({}).of(after), differing(before, after))
 
 
 _HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")

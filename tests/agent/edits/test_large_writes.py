@@ -96,7 +96,7 @@ async def test_an_edit_that_comes_during_the_check_is_seen(memory_cluster: Any, 
         await node.runner.submit({"defaults": {"comment": "meanwhile"}})
         return result
 
-    changes: Mapping[str, Options | None] = {min(luns(20)): {"comment": "x"}}
+    changes: Mapping[str, Options | None] = {"overrides": {"text": "devices {\n}\n"}}  # they bear on all LUNs
     digest = node.picture.config.digest
     monkeypatch.setattr(writer, "aside", interrupted)
     with pytest.raises(StaleDigest):

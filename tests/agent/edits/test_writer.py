@@ -323,13 +323,14 @@ async def test_a_storage_on_a_node_that_nobody_knows_is_warned_of(memory_cluster
     assert unrelated.warnings == ()
 
 
-async def test_each_node_makes_an_edits_model_once(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Judged, answered, shown and applied from one model; what a dry run looked at needs none any more."""
+async def test_no_node_builds_a_lun_again_that_an_edit_leaves_alone(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Judged, answered, shown and applied from what was built before."""
+    other = "wwid/36001405a000000000000000000000077"
     built: list[Any] = []
 
-    def count(document: Any, order: Any, level: int = 1) -> Model:
-        built.append(dict(document))
-        return build(document, order, level)
+    def count(document: Any, *more: Any) -> Model:
+        built.extend(document)
+        return build(document, *more)
 
     for module in [module for name, module in sys.modules.items() if name.startswith(("agent.", "apply."))]:
         if getattr(module, "build", None) is build:
@@ -339,7 +340,7 @@ async def test_each_node_makes_an_edits_model_once(memory_cluster: Any, monkeypa
     await cluster.converged()
 
     async def cost(*changes: Any, **more: Any) -> int:
-        """How many models these writes cost, all that is shown and applied after them included."""
+        """How often these writes have the other LUN built, all that is shown and applied after them included."""
         built.clear()
         for change in changes:
             await n1.writer.change(change, Expected(), **more)
@@ -348,15 +349,14 @@ async def test_each_node_makes_an_edits_model_once(memory_cluster: Any, monkeypa
             node.picture.rows(MULTIPATH_MAP)
             config = node.picture.config
             assert config.model == build(config.document, config.order)
-        return len(built)
+        return built.count(other)
 
-    await cost()
-    assert await cost({KEY: {"alias": "a"}, "storage/san": {"type": "multipath"}}) == 2, "one on each node"
-    assert await cost({KEY: {"alias": "b"}}, dry_run=True) == 1
-    assert await cost({KEY: {"alias": "b"}}) == 1, "the writer has the dry run's"
-    assert await cost({KEY: None}, {KEY: {"alias": "c"}}) == 3, "the other node only looks at what comes out"
+    assert await cost({other: {}}) > 0
+    assert await cost({KEY: {"alias": "a"}, "storage/san": {"type": "multipath"}}) == 0
+    assert await cost({KEY: {"alias": "b"}}, dry_run=True) == 0
+    assert await cost({KEY: None}, {KEY: {"alias": "c"}}) == 0
     await n1.writer.record({f"ack/n1/{A}": {"paths": ""}})
-    assert await cost() == 0, "what is in no document changes no model"
+    assert await cost() == 0 and not built, "what is in no document changes no model"
 
 
 async def test_a_model_is_made_anew_if_another_edit_came_between(memory_cluster: Any) -> None:
