@@ -10,6 +10,7 @@ from agent.cli.base import Command, Group, Misuse, exits
 from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import text_of
+from agent.cli.unused_modules import defer_unused
 
 
 @click.command(cls=Command)
@@ -82,7 +83,7 @@ def _read_token() -> str:
 def agent(console: Console) -> None:
     """Run the agent of this node in the foreground, as the systemd unit does."""
     settings = console.settings()
-    sys.modules.setdefault("rich", None)  # type: ignore[arg-type] # else structlog loads it where it is installed: 3 MB for nothing
+    defer_unused()
     from agent.main import run
 
     exits(run(settings))
