@@ -1,6 +1,8 @@
 """The command line, `pathmesh`: a thin and fast client of the agent's local API."""
 
 import gc
+import os
+import sys
 from typing import NoReturn
 
 __all__ = ["main"]
@@ -12,11 +14,15 @@ def main() -> NoReturn:
     Modules live as long as the process, so the collector is kept from searching them: while they are loaded, and at the end.
     """
     gc.disable()
-    from agent.cli.root import root
+    from agent.cli.shortcut import plain_status, run_status
 
-    gc.freeze()
-    gc.enable()
     try:
+        if (console := plain_status(sys.argv[1:], os.environ)) is not None:
+            sys.exit(run_status(console))
+        from agent.cli.root import root
+
+        gc.freeze()
+        gc.enable()
         root.main(prog_name="pathmesh")
     finally:
         gc.freeze()

@@ -1,23 +1,17 @@
 """The click classes that all commands are made of: global options anywhere, commands loaded when they are named."""
 
-import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
-from io import TextIOWrapper
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import click
 
 from agent.cli.console import Console
-from agent.cli.errors import FAILED, USAGE, exit_status
+from agent.cli.errors import FAILED, USAGE
 from agent.cli.output import one_line
-from store.errors import PathmeshError
+from agent.cli.process import INTERRUPTED, run_command
 from store.text import argument, comment, has_bytes, written_out
-
-INTERRUPTED = 130
-BROKEN_PIPE = 141
-"""What a shell reports of a program that a signal ended: 128 and the number of SIGINT, SIGPIPE."""
 
 if TYPE_CHECKING:
     WholeNumber = click.ParamType[int]
@@ -190,16 +184,13 @@ class Root(Group):
 
     def main(self, *args: Any, **more: Any) -> NoReturn:
         """Run the command line and leave with its exit status; no error of a person or a peer ends in a traceback."""
-        _open_closed_streams()
-        _forgiving_streams()
         more["standalone_mode"] = False
         console = more.setdefault("obj", Console())
-        sys.exit(self._run(console, *args, **more))
+        sys.exit(run_command(console, lambda: self._run(*args, **more)))
 
-    def _run(self, console: Console, *args: Any, **more: Any) -> int:
+    def _run(self, *args: Any, **more: Any) -> object:
         try:
-            status = super().main(*args, **more)
-            sys.stdout.flush()
+            return super().main(*args, **more)
         except _HelpInstead as error:
             click.echo(error.format_message(), err=True)
             return USAGE
@@ -209,15 +200,8 @@ class Root(Group):
         except click.ClickException as error:
             click.echo(f"pathmesh: {one_line(error.format_message())}", err=True)
             return FAILED
-        except (click.Abort, KeyboardInterrupt):
+        except click.Abort:
             return INTERRUPTED
-        except PathmeshError as error:
-            console.error(error)
-            return exit_status(error)
-        except (BrokenPipeError, SystemExit):  # the only SystemExit that click raises here is its own for a broken pipe
-            _drop_stdout()
-            return BROKEN_PIPE
-        return status if isinstance(status, int) else 0
 
 
 def _usage(error: click.UsageError) -> None:
@@ -242,25 +226,6 @@ def _words(error: click.UsageError) -> str:
 
 _CLUMSY = {"is not a valid integer range.": "is no whole number", "is not a valid float range.": "is no number"}
 """Ends of click's sentences that speak of its types."""
-
-
-def _open_closed_streams() -> None:
-    """Let a standard stream that the caller has closed lead nowhere: each command has three, and no other file gets its number."""
-    for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
-        if getattr(sys, name) is None:
-            setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
-
-
-def _forgiving_streams() -> None:
-    """Let no character that a terminal does not know end a command: it is written out as an escape."""
-    for stream, errors in ((sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")):
-        if isinstance(stream, TextIOWrapper):
-            stream.reconfigure(errors=errors)
-
-
-def _drop_stdout() -> None:
-    """Nobody reads any more: let the interpreter's last flush go nowhere instead of failing."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def exits(status: int) -> NoReturn:

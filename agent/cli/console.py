@@ -7,8 +7,6 @@ import sys
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-import click
-
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
 from agent.cli.output import Cell, aligned, one_line, paint, printable, tsv
@@ -77,35 +75,40 @@ class Console:
     def lines(self, lines: Iterable[str]) -> None:
         """Print result lines."""
         for line in lines:
-            click.echo(line, color=True)
+            if sys.stdout.encoding == "utf-8":
+                sys.stdout.write(line + "\n")
+                sys.stdout.flush()
+            else:
+                _echo(line, color=True)
 
     def text(self, text: str) -> None:
         """Print a document as it is, in UTF-8; on a terminal its control characters are made visible."""
         nl = bool(text) and not text.endswith("\n")
         if sys.stdout.isatty():
-            click.echo("\n".join(printable(line) for line in text.expandtabs().split("\n")), nl=nl, color=True)
+            _echo("\n".join(printable(line) for line in text.expandtabs().split("\n")), nl=nl, color=True)
         else:
-            click.echo(_utf8(text), nl=nl)
+            _echo(_utf8(text), nl=nl)
 
     def diff(self, text: str) -> None:
         """Print a unified diff, coloured on a terminal."""
         for line in text.splitlines():
             role = {"+": "healthy", "-": "failed", "@": "dim"}.get(line[:1], "")
-            click.echo(self.paint(printable(line.expandtabs()), role) if self.colors else line, color=True)
+            _echo(self.paint(printable(line.expandtabs()), role) if self.colors else line, color=True)
 
     def json(self, body: Any) -> None:
         """Print a JSON body: indented on a terminal, on one line elsewhere."""
         if sys.stdout.isatty():
-            click.echo(json.dumps(body, indent=2, ensure_ascii=False))
+            _echo(json.dumps(body, indent=2, ensure_ascii=False))
         else:
-            click.echo(_utf8(json.dumps(body, ensure_ascii=False)))
+            _echo(_utf8(json.dumps(body, ensure_ascii=False)))
 
     def json_bytes(self, response: Response) -> None:
         """Print the body of a response as JSON, without decoding it when nobody looks at it."""
         if sys.stdout.isatty():
             self.json(response.json())
         else:
-            click.echo(response.body.rstrip(b"\n"))
+            sys.stdout.buffer.write(response.body.rstrip(b"\n") + b"\n")
+            sys.stdout.flush()
 
     def table(self, header: Sequence[str], rows: Sequence[Sequence[Cell]], *, empty: str = "") -> None:
         """Print rows as an aligned table or as TSV; `empty` is the message for no rows at all."""
@@ -121,16 +124,16 @@ class Console:
     def say(self, message: str) -> None:
         """A message for people, unless --quiet."""
         if not self.quiet:
-            click.echo(one_line(message), err=True)
+            _echo(one_line(message), err=True)
 
     def problem(self, problem: Mapping[str, Any]) -> None:
         """One problem as the API gives it: severity, key, option, message, and its hint on a line of its own."""
         head, hint = problem_text(problem)
         severity = str(problem.get("severity") or "error")
         color = _colors(self.color, sys.stderr.isatty())
-        click.echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
+        _echo((paint(severity, severity) if color else severity) + head, err=True, color=True)
         if hint:
-            click.echo(f"  hint: {hint}", err=True)
+            _echo(f"  hint: {hint}", err=True)
 
     def remarks(self, problems: Iterable[Mapping[str, Any]]) -> None:
         """What is said of a write that is not refused. Of what is said of many sections alike the first are told, and how many more."""
@@ -142,17 +145,24 @@ class Console:
             for problem in told:
                 self.problem({"severity": "warning", **problem})
             if len(told) < len(alike):
-                click.echo(f"  and {len(alike) - len(told)} more like it; --verbose tells all", err=True)
+                _echo(f"  and {len(alike) - len(told)} more like it; --verbose tells all", err=True)
 
     def error(self, error: PathmeshError) -> None:
         """The error that ends the command: one line, the single problems if there are any, and a hint."""
-        click.echo(f"pathmesh: {one_line(error.message)}", err=True)
+        _echo(f"pathmesh: {one_line(error.message)}", err=True)
         hint = default_hint(error)
         if hint:
-            click.echo(f"  hint: {one_line(hint)}", err=True)
+            _echo(f"  hint: {one_line(hint)}", err=True)
         for problem in error.problems if isinstance(error, ApiError) else _issues(error):
             if str(problem.get("message")) not in error.message:
                 self.problem(problem)
+
+
+def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bool | None = None) -> None:
+    """Print by click, which mends a stream that is set to ASCII. It is loaded only here: see `agent.cli.shortcut`."""
+    import click
+
+    click.echo(message, nl=nl, err=err, color=color)
 
 
 def _issues(error: PathmeshError) -> list[dict[str, Any]]:

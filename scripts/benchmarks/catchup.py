@@ -28,7 +28,7 @@ def measure(quick: bool) -> list[Row]:
             large.append(_join(cluster, rounds + number))
         say(f"catchup: 4 MiB in {max(large):.3f} s at most")
     return [
-        Row(f"join: agent up -> {KEYS:,} keys of 1 kB", "s", tuple(small), Target(Judged.WORST, 0.5)),
+        Row(f"join: agent up -> {KEYS:,} keys of 1 kB", "s", tuple(small), Target(Judged.WORST, 0.2)),
         Row(f"join: agent up -> {LARGE_KEYS:,} keys, 4 MB of document, byte-equal", "s", tuple(large), note="shown only"),
     ]
 

@@ -25,14 +25,17 @@ def measure(quick: bool) -> list[Row]:
             load_sample(cluster)
             command = [str(PATHMESH), "--socket", str(cluster.nodes[0].socket), "status"]
             bare = [str(PATHMESH.with_name("python")), "-c", "pass"]
-            taken, floor = [], []
+            with_file = [str(PATHMESH), "--config", str(cluster.nodes[0].directory / "pathmesh.toml"), "status"]
+            taken, floor, by_file = [], [], []
             for number in range(WARM_UP + runs):
                 floor_ms, status_ms = _run(bare), _run(command)
                 if number >= WARM_UP:
                     taken.append(status_ms)
                     floor.append(floor_ms)
+                    by_file.append(_run(with_file))
     return [
-        Row("cli: pathmesh status, whole process", "ms", tuple(taken), Target(Judged.MEDIAN, 100)),
+        Row("cli: pathmesh status, whole process", "ms", tuple(taken), Target(Judged.MEDIAN, 60)),
+        Row("cli: the same, with the socket from a settings file", "ms", tuple(by_file)),
         Row("cli: python -c pass", "ms", tuple(floor)),
     ]
 

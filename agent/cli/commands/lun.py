@@ -7,10 +7,10 @@ import click
 
 from agent.cli.base import Group, Misuse
 from agent.cli.client import AgentClient, quoted
-from agent.cli.commands.status import paths_text
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, age_text, aligned, one_line, severity, size_text, text_of
+from agent.cli.status_screen import paths_text
 from agent.cli.writes import (
     EDITS,
     WWIDS,

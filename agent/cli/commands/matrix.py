@@ -10,10 +10,10 @@ import click
 
 from agent.cli.base import Command
 from agent.cli.client import quoted
-from agent.cli.commands.status import paths_text
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable
 from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, aligned, one_line, severity
+from agent.cli.status_screen import paths_text
 from agent.cli.writes import WWIDS
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
 from store.codes.table import told, worst_first

@@ -198,7 +198,7 @@ def test_a_closed_stream_is_as_one_that_leads_nowhere(fake_agent: Any, tmp_path:
     assert "standard input: there is no section in it" in result.stderr
 
 
-HEAVY = ("rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")
+HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")
 
 
 def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
@@ -212,7 +212,7 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
     assert result.returncode == 0, result.stderr
     loaded = result.stdout.splitlines()[-1]
     assert loaded.startswith("loaded [] ")
-    assert "agent.cli.commands.status" in loaded
+    assert "agent.cli.status_screen" in loaded
     assert "agent.cli.commands.lun" not in loaded
 
 

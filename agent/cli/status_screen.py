@@ -1,0 +1,252 @@
+"""What `pathmesh status` prints: the cluster on one screen, what is wrong first."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
+
+from agent.cli.console import Console, problem_text
+from agent.cli.output import (
+    CELL_SEVERITY,
+    LUN_SEVERITY,
+    Cell,
+    Painted,
+    age_text,
+    aligned,
+    counts_text,
+    one_line,
+    printable,
+    severity,
+    short,
+    size_text,
+    text_of,
+)
+from store.codes.cluster import CONFLICTS
+from store.codes.maps import PATHS_NOT_LEARNED
+from store.codes.table import advice, told
+
+BAD_LUNS_SHOWN = 20
+GOOD_LUNS_SHOWN = 12
+FINDINGS_SHOWN = 20
+"""What fits one screen; --verbose shows all."""
+
+
+def show_status(console: Console) -> None:
+    """Ask the agent, and print its answer in the form that was chosen."""
+    response = console.client().request("GET", "/v1/status")
+    if console.output == "json":
+        console.json_bytes(response)
+        return
+    document = response.json()
+    if console.output == "tsv":
+        console.table(("kind", "name", "state", "detail"), list(_records(document)))
+        return
+    console.lines(screen(console, document))
+
+
+def screen(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    """The lines of the status screen."""
+    yield from _head(console, document)
+    yield ""
+    yield from _nodes(console, document)
+    yield ""
+    yield from _luns(console, document)
+    yield from _conflicts(console, document)
+    yield from _problems(console, document)
+
+
+def _head(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    state = str(document.get("cluster_state", "unknown"))
+    nodes = document.get("nodes") or []
+    online = sum(node.get("state") == "online" for node in nodes)
+    config = document.get("config") or {}
+    cluster = printable(str(document.get("cluster", "")))
+    yield f"cluster {console.paint(cluster, 'bold')}  {console.paint(state, state)}"
+    edits = config.get("edits")
+    made = "" if edits is None else f", {edits} edit{'' if edits == 1 else 's'}"
+    yield (
+        f"{online} of {len(nodes)} nodes online, seen from {printable(str(document.get('node', '')))};"
+        f" config {short(config.get('digest'))}{made}; {document.get('generated', '')}"
+    )
+
+
+def _nodes(console: Console, document: Mapping[str, Any]) -> list[str]:
+    rows: list[list[Cell]] = []
+    for node in document.get("nodes") or []:
+        state = str(node.get("state", "unknown"))
+        apply = str((node.get("apply") or {}).get("state") or "-")
+        before = (node.get("last") or {}).get("apply")
+        label = f"{state} (maintenance)" if node.get("maintenance") else state
+        rows.append(
+            [
+                str(node.get("node", "")),
+                Painted(label, state),
+                text_of(node.get("role")),
+                Painted(f"{apply} (was {before})" if before else apply, apply),
+                text_of(node.get("daemon")),
+                text_of(node.get("tools_version")),
+                counts_text(node.get("cells") or {}, CELL_SEVERITY),
+                age_text(node.get("age_seconds")),
+            ]
+        )
+    header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "MAPS", "AGE")
+    return aligned(header, rows, color=console.colors)
+
+
+def _luns(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    luns = sorted(
+        document.get("luns") or [],
+        key=lambda lun: (severity(lun.get("state"), LUN_SEVERITY), lun.get("alias") or lun.get("wwid")),
+    )
+    counts = counts_text(document.get("counts") or {}, LUN_SEVERITY)
+    yield f"{console.paint('LUNS', 'bold')}  {counts if luns else 'none'}"
+    good = [lun for lun in luns if lun.get("state") in ("healthy", "unused")]
+    bad = [lun for lun in luns if lun not in good]
+    bad_shown = len(bad) if console.verbose else BAD_LUNS_SHOWN
+    good_shown = len(good) if console.verbose else max(0, GOOD_LUNS_SHOWN - len(bad))
+    rows: list[list[Cell]] = []
+    below: list[list[str]] = []
+    for lun in bad[:bad_shown] + good[:good_shown]:
+        state = str(lun.get("state", "unknown"))
+        array = " ".join(str(lun[name]).strip() for name in ("vendor", "product") if lun.get(name))
+        rows.append(
+            [
+                Painted(state, state),
+                str(lun.get("alias") or "-"),
+                str(lun.get("wwid", "")),
+                size_text(lun.get("size_bytes")),
+                array or "-",
+            ]
+        )
+        below.append(list(_bad_cells(console, lun)) if lun in bad else [])
+    for line, detail in zip(aligned(("",) * 5, rows, color=console.colors, indent="  "), below, strict=True):
+        yield line
+        yield from detail
+    left = len(bad) - len(bad[:bad_shown]), len(good) - len(good[:good_shown])
+    if any(left):
+        parts = [f"{n} more {what}" for n, what in zip(left, ("with trouble", "healthy or unused"), strict=True) if n]
+        yield f"  and {', '.join(parts)}: pathmesh matrix, or pathmesh status -v"
+
+
+def _bad_cells(console: Console, lun: Mapping[str, Any]) -> Iterator[str]:
+    """A line for each node on which the LUN is not healthy: state, redundancy, paths, reasons, and the lost and failed paths by name."""
+    cells = lun.get("nodes") or {}
+    for name, cell in sorted(cells.items(), key=lambda item: (severity(item[1].get("state"), CELL_SEVERITY), item[0])):
+        state = str(cell.get("state", "unknown"))
+        if state in ("healthy", "absent", "unexpected"):
+            continue
+        words = [f"{printable(name)}:", console.paint(state, state), *_cell_words(console, cell)]
+        yield "      " + " ".join(words)
+        for path in cell.get("missing_paths") or ():
+            yield f"        lost path {printable(str(path))}"
+        for path in cell.get("failed_paths") or ():
+            yield f"        failed path {printable(str(path))}"
+
+
+def _cell_words(console: Console, cell: Mapping[str, Any]) -> Iterator[str]:
+    redundancy = str(cell.get("redundancy") or "")
+    paths = paths_text(cell)
+    if paths and redundancy in ("single", "none"):
+        yield console.paint(f"redundancy {redundancy},", redundancy)
+    if paths:
+        yield f"{paths} paths"
+    reasons = [printable(str(reason)) for reason in cell.get("reasons") or ()]
+    if reasons:
+        yield f"({', '.join(reasons)})"
+    if isinstance(cell.get("last"), Mapping):
+        yield f"was {printable(str(cell['last'].get('state')))}"
+    if cell.get("queueing") in ("on", "retry") and cell.get("state") == "failed" and not (cell.get("paths") or {}).get("usable"):
+        yield console.paint("I/O is queued and hangs", "failed")
+    if accepted := accepted_text(cell):
+        yield accepted
+
+
+def accepted_text(cell: Mapping[str, Any]) -> str:
+    """Who accepted the cell's paths, until when and why; empty if nobody did."""
+    acked = cell.get("acked")
+    if not isinstance(acked, Mapping):
+        return ""
+    until = f" until {acked['expires']}" if acked.get("expires") else ""
+    reason = f": {acked['reason']}" if acked.get("reason") else ""
+    return one_line(f"accepted by {acked.get('by') or '?'}{until}{reason}")
+
+
+def paths_text(cell: Mapping[str, Any]) -> str:
+    """`usable/expected`, with `?` for what is not known yet; the usable paths alone when none are expected, nothing without paths."""
+    paths = cell.get("paths")
+    if not isinstance(paths, Mapping) or paths.get("usable") is None or cell.get("state") == "unknown":
+        return ""
+    expected = paths.get("expected")
+    if expected is None and not paths.get("visible"):
+        return ""
+    if expected is None and PATHS_NOT_LEARNED in (cell.get("reasons") or ()):
+        expected = "?"
+    return f"{paths['usable']}/{expected}" if expected is not None else str(paths["usable"])
+
+
+def _conflicts(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    count = (document.get("config") or {}).get("conflicts") or 0
+    if count:
+        yield ""
+        noun = "conflict is" if count == 1 else "conflicts are"
+        yield f"{console.paint('CONFLICTS', 'bold')}  {count} {noun} open: pathmesh conflicts"
+
+
+def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+    """What the cluster's judgement names, then what nodes tell beside it."""
+    problems = (document.get("config") or {}).get("problems") or ()
+    messages = {problem.get("message") for problem in problems}
+    findings = [
+        found for found in document.get("findings") or () if found.get("message") not in messages and found.get("code") != CONFLICTS
+    ]
+    lines: list[str] = []
+    for problem in problems:
+        head, hint = problem_text(problem)
+        lines += _problem(console, str(problem.get("severity") or "error"), head, hint)
+    shown = findings if console.verbose else findings[:FINDINGS_SHOWN]
+    for found in shown:
+        code, message = one_line(str(found.get("code", ""))), one_line(str(found.get("message", "")))
+        lines += _problem(console, str(found.get("severity") or "error"), f": {code}: {message}", one_line(str(found.get("hint") or "")))
+    if len(findings) > len(shown):
+        lines.append(f"  and {len(findings) - len(shown)} more: pathmesh status -v")
+    lines += _told_by_nodes(console, document, {(found.get("code"), node) for found in findings for node in found.get("nodes") or ()})
+    if lines:
+        yield ""
+        yield console.paint("PROBLEMS", "bold")
+        yield from lines
+
+
+def _problem(console: Console, level: str, words: str, hint: str) -> Iterator[str]:
+    yield f"  {console.paint(level, level)}{words}"
+    if hint:
+        yield f"    hint: {hint}"
+
+
+def _told_by_nodes(console: Console, document: Mapping[str, Any], known: Collection[tuple[Any, str]]) -> Iterator[str]:
+    """What apply and the facts of nodes say that is no finding (`known` by code and node): nobody has to act on it."""
+    for node in document.get("nodes") or ():
+        name = str(node.get("node", ""))
+        for error in (node.get("apply") or {}).get("errors") or ():
+            if (error.get("code"), name) not in known:
+                code, message = one_line(str(error.get("code", ""))), one_line(str(error.get("message", "")))
+                level = str(error.get("severity") or "error")
+                yield from _problem(console, level, f": {printable(name)}: {code}: {message}", one_line(str(error.get("hint") or "")))
+        for note in node.get("notes") or ():
+            if (str(note).partition(": ")[0], name) not in known:
+                yield f"  note: {printable(name)}: {one_line(told(str(note)))}"
+                if hint := advice(str(note)):
+                    yield f"    hint: {hint}"
+
+
+def _records(document: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
+    config = document.get("config") or {}
+    yield "cluster", str(document.get("cluster", "")), str(document.get("cluster_state", "")), str(config.get("digest", ""))
+    for node in document.get("nodes") or ():
+        yield "node", str(node.get("node")), str(node.get("state")), text_of((node.get("apply") or {}).get("state"))
+        for error in (node.get("apply") or {}).get("errors") or ():
+            yield "apply-error", str(node.get("node")), str(error.get("code")), str(error.get("message", ""))
+    for lun in document.get("luns") or ():
+        bad = sorted(f"{name}={cell.get('state')}" for name, cell in (lun.get("nodes") or {}).items() if cell.get("state") != "healthy")
+        yield "lun", str(lun.get("wwid")), str(lun.get("state")), ",".join(bad)
+    if config.get("conflicts"):
+        yield "conflicts", "config", "open", str(config["conflicts"])
+    for problem in config.get("problems") or ():
+        yield "problem", str(problem.get("key", "")), str(problem.get("severity") or "error"), str(problem.get("message", ""))
