@@ -6,7 +6,6 @@ of them cost one look, and never so often that it costs more than a small part o
 
 import asyncio
 import time
-from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from agent import __version__
@@ -29,6 +28,10 @@ REST = 20
 """After a comparison the next waits so many times as long as it took,"""
 LEAST_REST_SECONDS = 0.25
 """and at least so long."""
+MOST_RESTS = 8
+"""While news keep coming of which there is nothing to tell, each comparison adds a least rest, up to so many."""
+PAUSE_SECONDS = 1.0
+"""News that were waited for so long do not keep coming."""
 LOOK_SECONDS = 10.0
 """How soon what comes without news is noticed: a collection, the end of flapping."""
 ALARM_AGAIN_SECONDS = 60.0
@@ -101,22 +104,28 @@ class EventSources:
             group.create_task(self._look_forever(), name="event-sources")
 
     async def _look_forever(self) -> None:
+        rests, told = 0, self._events.newest
         while True:
+            rested = time.monotonic()
             try:
                 async with asyncio.timeout(LOOK_SECONDS):
                     await self._wake.wait()
             except TimeoutError:
                 self._note_counts()
                 self._note_flapping(tuple(self._flapping))
+                await self._picture.refreshed()
                 self._look()
                 continue
+            paused = time.monotonic() - rested > PAUSE_SECONDS
             await asyncio.sleep(SETTLE_SECONDS)
             self._wake.clear()
             await self._picture.ready()
             begun = time.perf_counter()
             await self._picture.refreshed()
             self._look()
-            await asyncio.sleep(max(LEAST_REST_SECONDS, REST * (time.perf_counter() - begun)))
+            rests = 1 if paused or self._events.newest != told else min(rests + 1, MOST_RESTS)
+            told = self._events.newest
+            await asyncio.sleep(max(rests * LEAST_REST_SECONDS, REST * (time.perf_counter() - begun)))
 
     # -- the configuration --------------------------------------------------------------------------------------------
 
@@ -222,8 +231,8 @@ class EventSources:
         if settled:
             self._note_standing(settled)
 
-    def _counts(self) -> Counter[str]:
-        return Counter({name: self._engine.counters[name] for name in (_COLLECTED, _SNAPSHOTS)})
+    def _counts(self) -> dict[str, int]:
+        return {name: self._engine.counters[name] for name in (_COLLECTED, _SNAPSHOTS)}
 
     def _note_counts(self) -> None:
         before, self._counted = self._counted, self._counts()
