@@ -1,7 +1,7 @@
 """One running node: everything that its faces and loops share."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agent.access.logins import Logins
 from agent.cluster.address import OwnAddress
@@ -18,6 +18,7 @@ from agent.events.log import EventLog
 from agent.events.sources import EventSources
 from agent.host.loops import Host
 from agent.picture.picture import Picture
+from agent.picture.shared_answer import SharedAnswer
 from agent.picture.skew import ClockSkew
 from agent.settings.file import Settings
 from gossip.runner import Runner
@@ -47,3 +48,4 @@ class Node:
     endings: Endings
     keys: Rekeying
     address: OwnAddress
+    status: SharedAnswer = field(default_factory=SharedAnswer)

@@ -5,6 +5,7 @@ Nothing here reads the database. News only mark what is out of date; it is worke
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from functools import partial
@@ -18,16 +19,15 @@ from agent.judgement.rows import JUDGES, judged_rows
 from agent.picture.brief_rows import brief_row, configured
 from agent.picture.cell_view import row_json
 from agent.picture.config_view import ConfigView
+from agent.picture.grounds import Grounds
 from agent.picture.inferred_groups import InferredGroups
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.maintenance import Maintenance
 from agent.picture.proxmox_storages import ProxmoxTold
-from agent.picture.row_versions import Changes, RowVersions
+from agent.picture.row_versions import Changes, Key, RowVersions
 from agent.picture.shared_texts import SharedTexts
 from agent.picture.terms import Terms
 from agent.picture.told import Told
-from apply.cells.multipath_apply import ApplyDetail
-from apply.config.expected_nodes import nodes_of
 from apply.config.shared_models import SharedModels
 from apply.multipathd.topology import Live
 from gossip.engine import Engine
@@ -35,16 +35,16 @@ from gossip.events import Publish
 from gossip.runner import boottime_ms
 from store.document import Options
 from store.errors import UsageError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, CellView
-from store.health.matrix import Expectation, Reporter, Row, Sources
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, CellView
+from store.health.matrix import CellState, Reporter, Row, Sources
 from store.health.streams import Held
 from store.replica.members import MemberState
 
 KINDS = tuple(JUDGES)
 AT_ONCE = 256
-"""Sections or rows that are worked out on the event loop at a time: it stands still for some 20 ms."""
-_MOST_TURNS = 128
-"""Turns in which all rows are worked out; if news came all the time, the rest is done at once."""
+"""Sections or cells that are worked out on the event loop at a time: it stands still for some 5 ms."""
+_PASSES = 4
+"""How often all rows may be worked out in turns for one reader; if news come faster than that, the rest is done at once."""
 _TRIES = 3
 """How often a configuration that changes meanwhile is prepared anew."""
 
@@ -75,17 +75,25 @@ class Picture(Told):
         self._rows: dict[str, dict[str, Row]] = {kind: {} for kind in KINDS}
         self._encoded: dict[tuple[str, str], bytes] = {}
         self._brief: dict[tuple[str, str], bytes] = {}
-        self._configured: dict[tuple[str, str], dict[str, Any]] = {}
-        self._configured_by: ConfigView | None = None
+        self.lun_texts: dict[str, tuple[bytes, tuple[str, ...]]] = {}
+        """By WWID: what the status has made of a row. It is dropped here when it is out of date."""
         self._versions = RowVersions()
-        self._since: dict[tuple[str, str], tuple[str, float]] = {}
-        self._seen: dict[str, tuple[int, int]] = {}
-        self._dirty: set[tuple[str, str]] = set()
+        self._since: dict[Key, float] = {}
+        self._grounds = Grounds(self, self.proxmox)
+        self._unread = set(engine.exchange.streams)
+        """The nodes whose health has moved since rows were marked."""
+        self._marked_version = -1
+        self._marked_config: ConfigView | None = None
+        self._reporters: dict[str, Reporter] = {}
+        self._dirty: set[Key] = set()
         self._all_dirty = True
+        self._lacking: dict[Key, list[str]] = {}
+        """The rows in which nodes lack a cell: there alone it shows whether these have applied the configuration."""
+        self._map_counts: Counter[tuple[str, CellState]] = Counter()
+        self._newest: dict[str, float] = {}
         self._reorder = False
         """Rows came or went since they were put in order."""
-        self._judged_by: tuple[int, dict[str, Reporter], dict[str, dict[str, Expectation]], frozenset[str]] | None = None
-        """While rows are worked out in turns: the version, and what goes for all of them."""
+        self._working = asyncio.Lock()
         self._preparing = asyncio.Lock()
         self._prepared: Mapping[str, Options] | None = None
         """The document whose meaning was worked out last."""
@@ -105,16 +113,11 @@ class Picture(Told):
         self.terms.news(change)
         if change.keys:
             self._config = None
-            self._all_dirty = True
-        if change.standing:
-            self._all_dirty = True
-        for node in change.health:
-            self._note_cells(node)
+        self._unread |= change.health
         if change.health or change.keys:
             streams = self._engine.exchange.streams
             if self._inferred.look(streams) | self.proxmox.look(streams):
                 self._config = None
-                self._all_dirty = True
         self._version += 1
 
     @property
@@ -131,20 +134,6 @@ class Picture(Told):
             self._excluded = excluded
             self._all_dirty = True
             self._version += 1
-
-    def _note_cells(self, node: str) -> None:
-        stream = self._engine.exchange.streams.get(node)
-        if stream is None:
-            self._all_dirty = True
-            return
-        epoch, seq = self._seen.get(node, (-1, 0))
-        if epoch != stream.head.epoch:
-            seq = 0
-            self._all_dirty = True
-        for entry in stream.entries.values():
-            if entry.seq > seq:
-                self._dirty.add(entry.cell.key)
-        self._seen[node] = stream.head.content
 
     # -- configuration ------------------------------------------------------------------------------------------------
 
@@ -206,7 +195,8 @@ class Picture(Told):
 
         An agent that was stopped for a while and goes on would else find everybody's word old, and never hear that it is not.
         """
-        return {name: self._engine.published_reporter(name) or live for name, live in self.reporters().items()}
+        engine = self._engine
+        return {name: engine.published_reporter(name) or engine.reporter(name, boottime_ms()) for name in self.node_names()}
 
     def rows(self, kind: str) -> Mapping[str, Row]:
         """The rows of one kind by id, in order of id."""
@@ -215,8 +205,9 @@ class Picture(Told):
 
     def rows_counting(self, node: str) -> Mapping[str, Mapping[str, Row]]:
         """All rows by kind, judged as if this node were not in maintenance: whoever repairs it asks what is left to do."""
-        reporters, expectations = self._told_reporters(), self._expectations()
-        unsettled, excluded = self._unsettled(reporters), self._excluded - {node}
+        self._mark()
+        reporters, expectations = self._reporters, self._grounds.expectations
+        unsettled, excluded = self._grounds.unsettled, self._excluded - {node}
         found = {}
         for kind in KINDS:
             sources = Sources({name: self.cells_of(name, kind) for name in reporters}, reporters, unsettled, excluded)
@@ -231,7 +222,7 @@ class Picture(Told):
         """The same in brief: see `agent.picture.brief_rows`."""
 
         def brief(row: Row) -> dict[str, Any]:
-            return brief_row(row, self._configured.get((row.kind, row.id), {}), self.since(row.kind, row.id))
+            return brief_row(row, configured(self.config, row.kind, row.id), self.since(row.kind, row.id))
 
         return self._rows_as(keys, self._brief, brief)
 
@@ -266,12 +257,13 @@ class Picture(Told):
         """The rows that moved since the last call (or since `watch`), each as it was then and as it is; None where there is none."""
         self._refresh()
         before, self._moved = self._moved or {}, {}
-        pairs = ((key, (old, self._rows[key[0]].get(key[1]))) for key, old in before.items())
+        keys = sorted(before, key=lambda key: (KINDS.index(key[0]), key[1]))
+        pairs = ((key, (before[key], self._rows[key[0]].get(key[1]))) for key in keys)
         return {key: pair for key, pair in pairs if pair[0] != pair[1]}
 
     def since(self, kind: str, name: str) -> float:
         """Wall time (seconds) since which this node has seen the row's present roll-up."""
-        return self._since.get((kind, name), ("", time.time()))[1]
+        return self._since.get((kind, name), time.time())
 
     def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
         """The node's cells as they came, those that are gone too."""
@@ -302,124 +294,116 @@ class Picture(Told):
         entry = stream.entries.get((kind, name)) if stream is not None else None
         return entry.seq if entry is not None else 0
 
+    def map_counts(self, node: str) -> dict[str, int]:
+        """How many of the node's maps are shown in each state, mild to severe; states of none are left out."""
+        self._refresh()
+        return {state.value: count for state in CellState if (count := self._map_counts[node, state])}
+
+    def observed_at(self, node: str) -> float:
+        """The wall time (seconds) of the node's newest cell; 0 if it has none."""
+        self._mark()
+        if (stream := self._engine.exchange.streams.get(node)) is None:
+            return 0.0
+        if node not in self._newest:
+            self._newest[node] = max((cell.observed_at for cell in stream.cells()), default=0.0)
+        return self._newest[node]
+
+    # -- working rows out ---------------------------------------------------------------------------------------------
+
+    @property
+    def rows_at_once(self) -> int:
+        """How many rows make one turn on the event loop."""
+        return max(1, AT_ONCE // max(1, len(self._reporters)))
+
     async def refreshed(self) -> None:
-        """Have all rows worked out, so many at a time that everything else gets its turn in between."""
-        for _ in range(_MOST_TURNS):
-            if not self._all_dirty and len(self._dirty) <= AT_ONCE:
-                return
-            self._refresh(AT_ONCE)
-            await asyncio.sleep(0)
+        """Have all rows worked out but those of one turn, so many at a time that everything else gets its turn in between."""
+        async with self._working:
+            self._mark()
+            for _ in range(_PASSES * max(len(self._dirty), len(self._ordered)) // self.rows_at_once):
+                if len(self._dirty) <= self.rows_at_once:
+                    return
+                self._refresh(self.rows_at_once)
+                await asyncio.sleep(0)
+                self._mark()
+
+    def _mark(self) -> None:
+        """Find the rows that the news have touched."""
+        if self.version == self._marked_version:
+            return
+        config, grounds, reporters = self.config, self._grounds, self._told_reporters()
+        touched: set[Key] = set()
+        for node in self._unread:
+            touched.update(grounds.take_cells(node))
+            self._newest.pop(node, None)
+        self._unread.clear()
+        if config is not self._marked_config:
+            luns = grounds.take_luns(config)
+            self._versions.change((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
+            touched.update(luns)
+        for key in touched:  # their texts hold more than the row does, which may stay as it is
+            self._drop(key)
+        if config is not self._marked_config or any(kind == STORAGE for kind, _ in touched):
+            touched.update(grounds.take_others(config))
+        if turned := grounds.take_unsettled(config, reporters):
+            touched.update(key for key, nodes in self._lacking.items() if any(node in turned for node in nodes))
+        if self._all_dirty or reporters != self._reporters:
+            touched |= grounds.keys()
+        self._dirty.update(key for key in touched if key[0] in JUDGES)
+        self._marked_version, self._marked_config, self._reporters, self._all_dirty = self._version, config, reporters, False
 
     def _refresh(self, most: int | None = None) -> None:
         """Work out the rows that are out of date; with `most` so many of them."""
-        self._note_maintenance()
-        if not self._all_dirty and not self._dirty:
+        self._mark()
+        if not self._dirty:
             return
-        if self._judged_by is None or self._judged_by[0] != self._version:
-            nodes = self._told_reporters()
-            self._judged_by = (self._version, nodes, self._expectations(), self._unsettled(nodes))
-        _, reporters, expectations, unsettled = self._judged_by
-        if most is not None and self._all_dirty:
-            self._dirty = {(kind, name) for kind in KINDS for name in self._known(kind, reporters).union(expectations.get(kind, ()))}
-            self._all_dirty = False
-        dirty = set(islice(self._dirty, most))
-        moved = self._reorder
+        grounds, dirty = self._grounds, sorted(islice(self._dirty, most))
         for kind in KINDS:
-            ids = None if self._all_dirty else [name for k, name in dirty if k == kind]
-            if ids is not None and not ids:
-                continue
-            sources = Sources({node: self._raw_cells(node, kind, ids) for node in reporters}, reporters, unsettled, self._excluded)
-            rows = {row.id: row for row in judged_rows(kind, sources, expectations.get(kind, {}), ids=ids)}
-            moved |= self._store(kind, rows, ids)
-        self._reorder = moved
-        self._dirty -= dirty
-        if self._dirty and not self._all_dirty:
-            return  # whoever reads rows before the rest is done has that done first
-        if self._configured_by is not self._config:
-            self._note_configured()
-        if moved:
-            self._ordered = [(kind, name) for kind in KINDS for name in sorted(self._rows[kind])]
-        self._dirty.clear()
-        self._all_dirty = self._reorder = False
-        self._judged_by = None
+            if ids := [name for k, name in dirty if k == kind]:
+                cells = {node: self._raw_cells(node, kind, ids) for node in self._reporters}
+                sources = Sources(cells, self._reporters, grounds.unsettled, self._excluded)
+                rows = {row.id: row for row in judged_rows(kind, sources, grounds.expectations.get(kind, {}), ids=ids)}
+                for name in ids:
+                    self._store((kind, name), rows.get(name))
+        self._dirty.difference_update(dirty)
+        if self._reorder and not self._dirty:  # whoever reads rows before the rest is done has that done first
+            self._rows = {kind: {name: rows[name] for name in sorted(rows)} for kind, rows in self._rows.items()}
+            self._ordered = [(kind, name) for kind in KINDS for name in self._rows[kind]]
+            self._reorder = False
 
-    def _known(self, kind: str, nodes: Iterable[str]) -> set[str]:
-        """The ids of which there is a row, or a cell."""
-        return set(self._rows[kind]).union(*(self.cells_of(node, kind) for node in nodes))
+    def _store(self, key: Key, row: Row | None) -> None:
+        """Take a row in place of the one that is held; None if there is none any more."""
+        kind, name = key
+        before = self._rows[kind].get(name)
+        if before == row:
+            return
+        if self._moved is not None:
+            self._moved.setdefault(key, before)
+        self._drop(key)
+        self._lacking.pop(key, None)
+        self._reorder |= before is None or row is None
+        if kind == MULTIPATH_MAP:
+            self._map_counts.subtract(_states(before))
+            self._map_counts.update(_states(row))
+        if row is None:
+            del self._rows[kind][name], self._since[key]
+            self._versions.remove(key, self._version)
+            return
+        self._rows[kind][name] = row
+        self._versions.change([key], self._version)
+        if lacking := [node for node, shown in row.nodes.items() if shown.cell is None]:
+            self._lacking[key] = lacking
+        if before is None or before.state is not row.state:
+            self._since[key] = time.time()
 
-    def _store(self, kind: str, rows: dict[str, Row], ids: list[str] | None) -> bool:
-        """Take new rows in place of those of `ids` (None = of all); whether a row came or went."""
-        held = self._rows[kind]
-        moved = not rows.keys() <= held.keys()
-        for name in list(held) if ids is None else ids:
-            if name in held and name not in rows:
-                self._note_move(kind, name, held.pop(name))
-                moved = True
-                self._drop((kind, name))
-                self._versions.remove((kind, name), self._version)
-                self._since.pop((kind, name), None)
-        for name, row in rows.items():
-            if held.get(name) != row:
-                self._note_move(kind, name, held.get(name))
-                held[name] = row
-                self._drop((kind, name))
-                self._versions.change([(kind, name)], self._version)
-            if self._since.get((kind, name), ("", 0.0))[0] != row.state:
-                self._since[(kind, name)] = (row.state, time.time())
-        return moved
-
-    def _drop(self, key: tuple[str, str]) -> None:
+    def _drop(self, key: Key) -> None:
         self._encoded.pop(key, None)
         self._brief.pop(key, None)
+        if key[0] == MULTIPATH_MAP:
+            self.lun_texts.pop(key[1], None)
 
-    def _note_configured(self) -> None:
-        """Another configuration may say other things of rows that are as they were."""
-        config = self._configured_by = self.config
-        before, self._configured = self._configured, {(k, name): configured(config, k, name) for k in KINDS for name in self._rows[k]}
-        changed = [key for key, said in self._configured.items() if before.get(key) != said]
-        self._versions.change(changed, self._version)
-        for key in changed:
-            self._brief.pop(key, None)
+    def _raw_cells(self, node: str, kind: str, ids: list[str]) -> dict[str, CellView]:
+        return {name: cell for name in ids if (cell := self.cell(node, kind, name)) is not None}
 
-    def _note_move(self, kind: str, name: str, before: Row | None) -> None:
-        if self._moved is not None:
-            self._moved.setdefault((kind, name), before)
 
-    def _raw_cells(self, node: str, kind: str, ids: list[str] | None) -> dict[str, CellView]:
-        if ids is None:
-            return self.cells_of(node, kind)
-        found = ((name, self.cell(node, kind, name)) for name in ids)
-        return {name: cell for name, cell in found if cell is not None}
-
-    def _expectations(self) -> dict[str, dict[str, Expectation]]:
-        config = self.config
-        maps = {
-            wwid: Expectation(found.nodes, wanted=bool(found.nodes or found.consumers))
-            for wwid, found in config.expected.items()
-            if wwid in config.model.luns and config.model.luns[wwid].enabled
-        }
-        for wwid, lun in config.model.luns.items():
-            if lun.enabled:
-                maps.setdefault(wwid, Expectation())
-        apply = {"config": Expectation(config.members, wanted=True)}
-        return {MULTIPATH_MAP: maps, MULTIPATH_APPLY: apply, STORAGE: self._storages()}
-
-    def _storages(self) -> dict[str, Expectation]:
-        """Each storage of which nodes tell anything, with those of them that should have it."""
-        config = self.config
-        found = {}
-        for name, storage in config.model.storages.items():
-            if storage.enabled and (told := [n for n in config.members if self.cell(n, STORAGE, name) is not None]):
-                found[name] = Expectation(nodes_of(storage, config.model, config.members).intersection(told), wanted=True)
-        for name in self.proxmox.storages:
-            found[name] = Expectation(config.members.intersection(self.proxmox.nodes_of(name)), wanted=True)
-        return found
-
-    def _unsettled(self, nodes: Iterable[str]) -> frozenset[str]:
-        desired = self.config.apply_digest
-        unsettled = set()
-        for node in nodes:
-            cell = self.cell(node, MULTIPATH_APPLY, "config")
-            if cell is None or cell.read(ApplyDetail).applied != desired:
-                unsettled.add(node)
-        return frozenset(unsettled)
+def _states(row: Row | None) -> list[tuple[str, CellState]]:
+    return [(node, shown.state) for node, shown in row.nodes.items()] if row is not None else []

@@ -1,12 +1,15 @@
 """The status document: the whole cluster as one JSON document, the same for people, scripts and monitoring."""
 
+import asyncio
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar
+
+import msgspec
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.picture.cell_view import cell_json, iso
+from agent.picture.cell_view import cell_json, iso, joined
 from agent.reports.judged import judgement
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.cells.multipath_map import MapDetail
@@ -15,14 +18,57 @@ from gossip.runner import boottime_ms
 from store.codes.entry import Severity
 from store.codes.table import matters
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView
-from store.health.matrix import CellState, Reporter, Row, count_states
+from store.health.matrix import Reporter, Row, count_states
 
 SCHEMA = 1
 _Value = TypeVar("_Value", str, int)
+_GAP = b"\0"
+"""Stands where something is filled in later: no JSON text holds this byte (RFC 8259, section 7)."""
+_PASSES = 4
+"""How often LUNs that changed meanwhile are encoded in turns; then the rest is done at once."""
 
 
 def status_document(node: Node) -> dict[str, Any]:
     """The status of the cluster as this node sees it."""
+    return _document(node, [lun_json(node, row) for row in node.picture.rows(MULTIPATH_MAP).values()])
+
+
+async def status_body(node: Node) -> bytes:
+    """The same as JSON, as of the moment at which it returns. A LUN is encoded once for as long as only its ages change."""
+    await _encode_in_turns(node)
+    picture = node.picture
+    texts = [picture.lun_texts.get(wwid) or _encode(node, row) for wwid, row in picture.rows(MULTIPATH_MAP).items()]
+    age = {name: msgspec.json.encode(_rounded(picture.host_age_seconds(name))) for name in picture.node_names()}
+    ages = {names: tuple(age[name] for name in names) for names in {names for _, names in texts}}
+    head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_GAP)])).split(_GAP)
+    return joined(head, (text % ages[names] for text, names in texts), tail)
+
+
+async def _encode_in_turns(node: Node) -> None:
+    """Leave no more rows to be encoded than make one turn."""
+    picture = node.picture
+    for _ in range(_PASSES):
+        await picture.ready()
+        await picture.refreshed()
+        due, most = list(picture.rows(MULTIPATH_MAP).keys() - picture.lun_texts.keys()), picture.rows_at_once
+        if len(due) <= most:
+            return
+        for start in range(0, len(due), most):
+            rows = picture.rows(MULTIPATH_MAP)
+            for wwid in rows.keys() & due[start : start + most]:
+                _encode(node, rows[wwid])
+            await asyncio.sleep(0)
+            await picture.refreshed()
+
+
+def _encode(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
+    """A LUN's JSON as a format with a place for each age, and whose ages these are."""
+    text = msgspec.json.encode(_lun(node, row, lambda _: msgspec.Raw(_GAP)))
+    found = node.picture.lun_texts[row.id] = (text.replace(b"%", b"%%").replace(_GAP, b"%b"), tuple(row.nodes))
+    return found
+
+
+def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
     picture = node.picture
     config = picture.config
     rows = picture.rows(MULTIPATH_MAP)
@@ -42,13 +88,17 @@ def status_document(node: Node) -> dict[str, Any]:
         },
         "findings": [each.json() for each in judged.findings],
         "counts": count_states(rows.values()),
-        "luns": [lun_json(node, row) for row in rows.values()],
+        "luns": luns,
         "nodes": [node_json(node, name) for name in picture.node_names()],
     }
 
 
 def lun_json(node: Node, row: Row) -> dict[str, Any]:
     """One LUN: what it is, who should carry it and why, and each node's cell."""
+    return _lun(node, row, lambda name: _rounded(node.picture.host_age_seconds(name)))
+
+
+def _lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, Any]:
     picture = node.picture
     config = picture.config
     lun = config.model.luns.get(row.id)
@@ -68,8 +118,7 @@ def lun_json(node: Node, row: Row) -> dict[str, Any]:
         "expected_source": expected.source if expected else "none",
         "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],
         "nodes": {
-            name: {**cell_json(shown, picture.seq(name, row.kind, row.id)), "age_seconds": _rounded(picture.host_age_seconds(name))}
-            for name, shown in row.nodes.items()
+            name: {**cell_json(shown, picture.seq(name, row.kind, row.id)), "age_seconds": age(name)} for name, shown in row.nodes.items()
         },
     }
 
@@ -86,16 +135,11 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
     """
     picture = node.picture
     member = node.runner.engine.replica.registry.by_name[name]
-    heard_now = picture.reporters()[name] is Reporter.FRESH
+    heard_now = node.runner.engine.reporter(name, boottime_ms()) is Reporter.FRESH
     facts = picture.node_facts(name)
     apply_cell = picture.cell(name, MULTIPATH_APPLY, "config")
     apply = apply_json(apply_cell)
-    cells = {state.value: 0 for state in CellState}
-    for row in picture.rows(MULTIPATH_MAP).values():
-        if (shown := row.nodes.get(name)) is not None:
-            cells[shown.state.value] += 1
-    stream = node.runner.engine.exchange.streams.get(name)
-    heard = max((c.observed_at for c in stream.cells()), default=0.0) if stream is not None else 0.0
+    heard = picture.observed_at(name)
     return {
         "node": name,
         "state": node.members.standing(name, boottime_ms()),
@@ -106,7 +150,7 @@ def node_json(node: Node, name: str) -> dict[str, Any]:
         "tools_version": facts.tools_version or None,
         "daemon": facts.daemon if heard_now else "unknown",
         "apply": apply if heard_now else {**apply, "state": "unknown", "errors": [], "notes": []},
-        "cells": {state: count for state, count in cells.items() if count},
+        "cells": picture.map_counts(name),
         "notes": facts.notes,
         **({} if heard_now else {"last": {"daemon": facts.daemon, "apply": apply["state"] if apply_cell is not None else None}}),
     }

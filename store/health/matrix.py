@@ -73,7 +73,7 @@ _SILENT = {
 }
 
 
-class ShownCell(msgspec.Struct, frozen=True):
+class ShownCell(msgspec.Struct, frozen=True, gc=False):
     """A cell as readers see it: what it reads now, why, and what its node said last."""
 
     state: CellState

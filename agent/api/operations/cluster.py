@@ -8,7 +8,7 @@ from agent.api.requests import etag, json_response, whole
 from agent.api.routes import Access, Operation, ParameterKind, Query
 from agent.node import Node
 from agent.picture.cell_view import cell_json, map_json
-from agent.reports.status import apply_json, node_json, status_document
+from agent.reports.status import apply_json, node_json, status_body, status_document
 from apply.cells.multipath_map import MapDetail
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
@@ -17,7 +17,7 @@ from store.health.matrix import Reporter, ShownCell, show_cell
 
 
 async def get_status(node: Node, _: Request) -> Response:
-    return json_response(status_document(node))
+    return Response(await node.status.get(lambda: status_body(node)), media_type="application/json")
 
 
 # -- nodes -----------------------------------------------------------------------------------------------------------

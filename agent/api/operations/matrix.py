@@ -8,9 +8,10 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.requests import flag, whole
+from agent.api.requests import etag, flag, whole
 from agent.api.routes import Operation, ParameterKind, Query
 from agent.node import Node
+from agent.picture.cell_view import joined
 from agent.picture.lun_names import lun_names
 from agent.picture.picture import KINDS
 from store.errors import UsageError
@@ -28,11 +29,11 @@ def matrix_version(node: Node) -> str:
 async def get_matrix(node: Node, request: Request) -> Response:
     """Rows are encoded once for as long as they do not change; the entity tag is the version, so an unchanged matrix costs no body."""
     picture, query = node.picture, request.query_params
-    version = matrix_version(node)
-    tag = f'"{version}"'
+    tag = f'"{matrix_version(node)}"'
     if request.headers.get("if-none-match") == tag:
         return Response(status_code=304, headers={"etag": tag})
-    keys = picture.row_keys()
+    await picture.refreshed()
+    version, keys = matrix_version(node), picture.row_keys()
     filters = {name: query[name] for name in _FILTERS if name in query}
     following = None
     changes: dict[str, Any] = {}
@@ -47,8 +48,8 @@ async def get_matrix(node: Node, request: Request) -> Response:
     }
     head = msgspec.json.encode({"version": version, "kinds": list(KINDS), "next": following, "reporters": reporters, **changes})
     rows = picture.brief_rows(keys) if flag(request, "brief") else picture.encoded_rows(keys)
-    body = b"".join((head[:-1], b',"resources":[', b",".join(rows), b"]}"))
-    return Response(body, 200, {"etag": tag}, "application/json")
+    body = joined(head[:-1] + b',"resources":[', rows, b"]}")
+    return Response(body, 200, etag(version), "application/json")
 
 
 def _changed(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], dict[str, Any]]:

@@ -1,13 +1,20 @@
 """The status document of a cluster of several nodes; its exact form is tested with the API."""
 
+import asyncio
+from random import Random
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from agent.edits.writer import Expected
-from agent.reports.status import node_json, status_document
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell
+from agent.picture.maintenance import maintenance_value
+from agent.picture.picture import Picture
+from agent.reports.status import node_json, status_body, status_document
+from gossip.events import Publish
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
+from store.health.matrix import Reporter
 from store.replica.level import LEVEL, LEVEL_KEY, level_value
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -135,3 +142,80 @@ async def test_problems_of_the_configuration_and_alarms_stand_together(memory_cl
     await node.runner.submit({"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
     codes = [p["code"] for p in status_document(shown(node))["config"]["problems"]]
     assert codes[-1] == "diverged" and "broken-base" in codes
+
+
+LUNS = [f"{A[:-1]}{number}" for number in range(4)]
+
+
+def some_cells(chance: Random, digest: str) -> list[Cell]:
+    cells = [Cell(MULTIPATH_MAP, wwid, chance.choice(["healthy"] * 4 + ["failed"]), (), {"vendor": "100%b \0"}) for wwid in LUNS]
+    cells += [
+        Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": digest}, {}, chance.uniform(1, 1e9)),
+        Cell(STORAGE, "san", "healthy"),
+    ]
+    return [cell for cell in cells if chance.random() < 0.7]
+
+
+def some_edit(chance: Random) -> dict[str, Any]:
+    values: dict[str, list[Any]] = {f"wwid/{wwid}": [{}, {"alias": f"l{wwid[-1]}x"}, {"nodes": "n2"}, {"disable": "1"}] for wwid in LUNS}
+    values["storage/san"] = [{"type": "multipath"}, {"type": "multipath", "nodes": "n1"}]
+    values["ack/maintenance/n2"] = [maintenance_value("", 1, None)]
+    key = chance.choice(list(values))
+    return {key: chance.choice([None, *values[key]])}
+
+
+@pytest.mark.parametrize("seed", range(6))
+async def test_what_is_kept_equals_what_is_worked_out_anew(
+    memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch, seed: int
+) -> None:
+    monkeypatch.setattr("time.time", lambda: 1.8e9)
+    cluster, chance = memory_cluster("n1", "n2"), Random(seed)
+    await everybody(cluster, eventually)
+    node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Reporter.FRESH)
+    ages: dict[str, float | None] = {}
+    monkeypatch.setattr("agent.picture.picture.AT_ONCE", 2)
+    monkeypatch.setattr(Picture, "age_seconds", lambda _, name: ages[name])
+    monkeypatch.setattr(node.engine, "published_reporter", word.get)
+    for _ in range(80):
+        ages.update(n1=chance.random(), n2=chance.choice([None, 77.0]))
+        if (what := chance.random()) < 0.45:
+            await node.runner.submit(some_edit(chance))
+        elif what < 0.9:
+            node.runner.observe(some_cells(chance, node.picture.config.apply_digest))
+        else:
+            word["n2"] = chance.choice([Reporter.FRESH, Reporter.OFFLINE])
+            node.picture.news(Publish(standing=frozenset({"n2"})))
+        if chance.random() < 0.3:
+            continue
+        body, anew = await status_body(shown(node)), shown(node)
+        anew.picture = Picture(node.engine)
+        assert body == msgspec.json.encode(status_document(anew))
+        keys = node.picture.row_keys()
+        assert keys == anew.picture.row_keys()
+        assert node.picture.encoded_rows(keys) == anew.picture.encoded_rows(keys)
+        assert node.picture.brief_rows(keys) == anew.picture.brief_rows(keys)
+
+
+async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    await node.runner.submit({f"wwid/{wwid}": {"nodes": "n1"} for wwid in LUNS})
+    applied = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": node.picture.config.apply_digest})
+    node.runner.observe([applied, *(Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS[1:])])
+    await status_body(shown(node))
+    await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
+    node.picture._mark()
+    assert {name for _, name in node.picture._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
+    node.picture.row_keys()
+    assert set(node.picture.lun_texts) == set(LUNS[2:])
+
+
+async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("agent.picture.picture.AT_ONCE", 1)
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
+    node.picture.row_keys()
+    asked = asyncio.create_task(status_body(shown(node)))
+    await asyncio.sleep(0)
+    [done] = node.picture.lun_texts
+    node.runner.observe([Cell(MULTIPATH_MAP, done, "failed")])
+    assert [(lun["wwid"], lun["state"]) for lun in msgspec.json.decode(await asked)["luns"]] == [(done, "failed")]
