@@ -1,4 +1,4 @@
-"""GET /v1/matrix with 1,000 LUNs on 16 nodes: unchanged since last asked, and with one cell changed in between."""
+"""GET /v1/matrix and /v1/status with 1,000 LUNs on 16 nodes: unchanged since last asked, and with one cell changed in between."""
 
 import contextlib
 import json
@@ -10,6 +10,7 @@ from multiprocessing.process import BaseProcess
 
 from scripts.benchmarks.crowd import crowd
 from scripts.benchmarks.rig import PATIENCE_SECONDS, Reply, Wire, rss_mb, say, scratch
+from scripts.benchmarks.status import status_rows
 from scripts.benchmarks.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, free_ports, running, wait_for
 
@@ -60,10 +61,12 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[Row]:
                 assert node.agent is not None
                 note = f"{len(whole.body) / 1e6:.1f} MB of JSON; the agent holds it all in {rss_mb(node.agent.pid):.0f} MB"
                 wire.close()
+                status = status_rows(f"status {luns:,} x {nodes}", node, wwid(0), lambda n: change(n % (nodes - 1), n * 11 % luns), rounds)
     return [
         Row(f"matrix {luns:,} x {nodes}: unchanged since last asked (304)", "ms", tuple(unchanged), Target(Judged.MEDIAN, 0.3)),
         Row(f"matrix {luns:,} x {nodes}: changed, whole body", "ms", tuple(changed), Target(Judged.MEDIAN, 15), note=note),
         Row(f"matrix {luns:,} x {nodes}: unchanged, whole body", "ms", tuple(full)),
+        *status,
     ]
 
 

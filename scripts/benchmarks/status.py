@@ -1,0 +1,121 @@
+"""GET /v1/status of a large cluster: with one cell changed, how long it holds up the loop, and a write while many poll it."""
+
+import contextlib
+import multiprocessing
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+from scripts.benchmarks.rig import PATIENCE_SECONDS, Reply, Traces, Wire
+from scripts.benchmarks.table import Judged, Row, Target
+from scripts.cluster.nodes import Node, wait_for
+
+POLLERS = 30
+PAUSE_SECONDS = 0.3
+QUIET_MS = 1_000
+PROBE_SECONDS = 0.001
+
+
+def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None], rounds: int) -> list[Row]:
+    """`change(number)` moves one cell of another node; `lun` is a WWID of the configuration."""
+    traces = Traces([node])
+    with contextlib.closing(Wire(node.socket)) as wire:
+
+        def after_change(number: int) -> Reply:
+            time.sleep(PAUSE_SECONDS)
+            traces.grown()
+            change(number)
+            wait_for("the changed cell has come", lambda: traces.grown()[node.name], PATIENCE_SECONDS, every=0.01)
+            return _answered(wire.ask("GET", "/v1/status"))
+
+        first = _answered(wire.ask("GET", "/v1/status"))
+        changed = tuple(after_change(number).milliseconds for number in range(rounds))
+        still: list[float] = []
+        with _clients(node.socket, "/healthz", 1, PROBE_SECONDS) as asking:
+            for number in range(rounds):
+                with asking(still):
+                    after_change(number)
+        alone, polled = [], []
+        waits: list[float] = []
+        with _clients(node.socket, "/v1/status", POLLERS, 0) as asking:
+            for number in range(max(1, rounds // 4)):
+                traces.wait_quiet(QUIET_MS)
+                alone.append(_write(wire, lun, f"alone {number}"))
+                traces.wait_quiet(QUIET_MS)
+                with asking(waits):
+                    polled.append(_write(wire, lun, f"polled {number}"))
+    note = f"{len(first.body) / 1e6:.1f} MB of JSON; the very first took {first.milliseconds:.0f} ms"
+    waited = f"the limit is a write without them; a client waited {max(waits):.0f} ms at most"
+    return [
+        Row(f"{title}: one cell changed", "ms", changed, Target(Judged.MEDIAN, 20), note=note),
+        Row(f"{title}: the loop stands still", "ms", tuple(still), Target(Judged.WORST, 20)),
+        Row(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Judged.RATIO, 3), tuple(alone), waited),
+    ]
+
+
+def _write(wire: Wire, lun: str, comment: str) -> float:
+    digest = wire.ask("GET", "/readyz").etag
+    edit = {"changes": [{"key": f"wwid/{lun}", "set": {"comment": comment}}]}
+    return _answered(wire.ask("POST", "/v1/config/edits", edit, {"if-match": digest})).milliseconds
+
+
+def _answered(reply: Reply) -> Reply:
+    if reply.status != 200:
+        raise AssertionError(f"a request was refused: {reply.status} {reply.body[:300]!r}")
+    return reply
+
+
+@contextlib.contextmanager
+def _clients(
+    socket: Path, path: str, count: int, pause: float
+) -> Iterator[Callable[[list[float]], contextlib.AbstractContextManager[None]]]:
+    """Clients in a process of their own. They ask within the context that this gives, which adds their slowest answer (ms) to a list."""
+    spawn = multiprocessing.get_context("spawn")
+    ours, theirs = spawn.Pipe()
+    process = spawn.Process(target=_ask_when_told, args=(theirs, socket, path, count, pause), daemon=True)
+    process.start()
+    theirs.close()  # so that the end of the process ends the pipe
+
+    @contextlib.contextmanager
+    def asking(slowest: list[float]) -> Iterator[None]:
+        ours.send("begin")
+        ours.recv()
+        yield
+        ours.send("end")
+        slowest.append(ours.recv())
+
+    try:
+        yield asking
+    finally:
+        process.terminate()
+        process.join(10)
+
+
+def _ask_when_told(pipe: Connection, socket: Path, path: str, count: int, pause: float) -> None:
+    """The process: says when every client has had its first answer, and at the end how long the slowest took."""
+    wires, end, served = [Wire(socket) for _ in range(count)], threading.Event(), threading.Semaphore(0)
+
+    def ask(wire: Wire) -> float:
+        try:
+            slowest = _answered(wire.ask("GET", path)).milliseconds
+        finally:
+            served.release()
+        while not end.wait(pause):
+            slowest = max(slowest, _answered(wire.ask("GET", path)).milliseconds)
+        return slowest
+
+    with ThreadPoolExecutor(count) as pool:
+        while pipe.recv():
+            end.clear()
+            times = pool.map(ask, wires)
+            try:
+                for _ in wires:
+                    served.acquire()
+                pipe.send("asking")
+                pipe.recv()
+            finally:
+                end.set()
+            pipe.send(max(times))
