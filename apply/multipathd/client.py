@@ -14,7 +14,6 @@ the answer has the same form. Nothing is kept open between questions, so this cl
 """
 
 import asyncio
-import contextlib
 import os
 import socket as sockets
 import struct
@@ -36,6 +35,8 @@ MAX_REPLY_BYTES = 32 * 1024 * 1024
 """multipathd's own limit (MAX_REPLY_LEN); 1,024 maps of 16 paths are about 10 MiB."""
 ANSWER_SECONDS = 1.0
 """For the daemon's word that it is too busy to come through."""
+_WORDS = 4096
+"""No refusal has more characters."""
 TRIES = 2
 """How often a question is asked that nobody answered in time."""
 
@@ -148,7 +149,7 @@ class MultipathdClient:
                 failure = DaemonGarbage(f"multipathd closed the connection inside its answer to `{command}` ({self.socket})")
         raise failure
 
-    async def _once(self, request: bytes) -> bytes:
+    async def _once(self, request: bytes) -> bytearray:
         if self._listener.stopped():
             raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
         async with asyncio.timeout(self.timeout):
@@ -160,17 +161,14 @@ class MultipathdClient:
                 raise
             except OSError as error:
                 raise self._refused(error) from error
-            reader, writer = await asyncio.open_unix_connection(sock=connection)
             try:
-                return await _converse(reader, writer, request)
+                return await _converse(connection, request)
             except OSError as error:
                 if isinstance(error, TimeoutError):
                     raise
                 raise _Interrupted from error
             finally:
-                writer.transport.abort()
-                with contextlib.suppress(OSError):
-                    await writer.wait_closed()
+                connection.close()
 
     def _refused(self, error: OSError) -> MultipathdError:
         if self.program.exists():
@@ -205,22 +203,34 @@ def _check_listener(connection: sockets.socket) -> None:
         raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
 
 
-async def _converse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> bytes:
-    writer.write(_LENGTH.pack(len(request) + 1) + request + b"\0")
-    await writer.drain()
-    try:
-        (length,) = _LENGTH.unpack(await reader.readexactly(_LENGTH.size))
-        if not 0 < length <= MAX_REPLY_BYTES:
-            raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
-        return await reader.readexactly(length)
-    except asyncio.IncompleteReadError as error:
-        raise _Interrupted from error
+async def _converse(connection: sockets.socket, request: bytes) -> bytearray:
+    connection.sendall(_LENGTH.pack(len(request) + 1) + request + b"\0")  # the buffer of a new connection has room for any command
+    (length,) = _LENGTH.unpack(await _received(connection, _LENGTH.size))
+    if not 0 < length <= MAX_REPLY_BYTES:
+        raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
+    return await _received(connection, length)
 
 
-def _checked(command: str, reply: bytes) -> str:
+async def _received(connection: sockets.socket, length: int) -> bytearray:
+    """Exactly so many bytes. A stream of asyncio would cost more than the question, and copy a long answer thrice."""
+    data = bytearray(length)
+    rest = memoryview(data)
+    while rest:
+        try:
+            count = connection.recv_into(rest)
+        except BlockingIOError:
+            count = await asyncio.get_running_loop().sock_recv_into(connection, rest)
+        if not count:
+            raise _Interrupted
+        rest = rest[count:]
+    return data
+
+
+def _checked(command: str, reply: bytearray) -> str:
     """The text before the first NUL, as the tools' own client reads it; the daemon's plain error words become errors."""
-    text = reply.split(b"\0", 1)[0].decode("utf-8", "replace")
-    word = text.strip()
+    end = reply.find(0)
+    text = str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
+    word = text[:_WORDS].strip()
     if word in ("timeout", "fail\ntimeout"):
         raise DaemonTimeout(f"multipathd was too busy to answer `{command}`")
     if word.startswith("permission deny"):
