@@ -60,7 +60,10 @@ class ApplyLoop:
         knowledge: Knowledge,
         *,
         tools_version: Callable[[], Awaitable[Version | None]],
+        retell: Callable[[ConfigView], None],
     ) -> None:
+        """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for."""
+        self._retell = retell
         self._state = state
         self._reconciler = reconciler
         self._records = records
@@ -158,7 +161,7 @@ class ApplyLoop:
         config = self._picture.config
         if self._state.outcome is not None and self._state.outcome.desired != config.apply_digest:
             self._state.outcome = awaiting(self._state.outcome, config.apply_digest, time.time())
-            self._state.poll.set()
+            self._retell(config)
         await asyncio.sleep(whole - quiet)
 
     async def _recover(self) -> None:
@@ -201,6 +204,7 @@ class ApplyLoop:
         except Exception as fault:  # the host is not in our hands; its last good state stays, and the next try comes
             log.error("apply failed", why=str(fault), exc_info=not isinstance(fault, PathmeshError))
             outcome = self._failed(digest, fault)
+        untouched = not force and not outcome.changed and self._picture.multipathd is self._reconciler.live
         self._picture.multipathd = self._reconciler.live
         if held is not None or self._purging or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
             self._moved |= moved
@@ -208,7 +212,7 @@ class ApplyLoop:
             self._applied_clock = told_clock(config.clock)
         outcome = msgspec.structs.replace(outcome, applied_clock=self._applied_clock)
         self._state.awaited = self._reconciler.awaited
-        self._tell(outcome)
+        self._tell(outcome, config if untouched else None)
         if waiting is not None and not waiting.done():
             waiting.set_result(None)
         if held is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
@@ -232,12 +236,17 @@ class ApplyLoop:
         errors = carry_on([error], before.errors, time.time(), counted=True)
         return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
 
-    def _tell(self, outcome: ApplyOutcome) -> None:
+    def _tell(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
+        """`untouched` is the configuration, if the daemon said what it said before and was told nothing."""
         before = self._state.outcome
         self._state.outcome = outcome
         if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
             log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])
-        self._state.poll.set()
+        alike = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
+        if untouched is self._picture.config and alike:
+            self._retell(untouched)
+        else:
+            self._state.poll.set()
 
     async def _desired(self, config: ConfigView, *, told: bool) -> Desired:
         if self._purging:

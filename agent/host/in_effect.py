@@ -1,10 +1,11 @@
 """The sections that this host has in effect, so that it can keep them when the edits that made them fall."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 import msgspec
 
 from agent.picture.config_view import ConfigView
+from store.document import Document
 from store.records import Records
 
 _KIND = "in-effect"
@@ -19,17 +20,23 @@ class SectionsInEffect:
     def __init__(self, records: Records) -> None:
         self._records = records
         self._digest = ""
+        self._noted: tuple[Document, Mapping[str, tuple[int, bytes]]] | None = None
 
     async def note(self, config: ConfigView) -> None:
         """The host has this configuration now."""
         if config.apply_digest == self._digest:
             return
-        stored = await self._records.load(_KIND)
-        wanted = {key: msgspec.msgpack.encode((value, config.order[key])) for key, value in config.document.items()}
-        wanted[_DIGEST] = config.apply_digest.encode()
-        if wanted != stored:
-            await self._records.change(_KIND, dict(wanted.items() - stored.items()), stored.keys() - wanted.keys())
-        self._digest = config.apply_digest
+        before, self._noted, self._digest = self._noted, None, ""  # after a write that fails, the disk is asked
+        if before is None:
+            stored = await self._records.load(_KIND)
+            put, gone = dict(_encoded(config, config.document).items() - stored.items()), stored.keys() - config.document.keys() - {_DIGEST}
+        else:
+            document, order = before
+            moved = [key for key, value in config.document.items() if document.get(key) != value or order[key] != config.order[key]]
+            put, gone = _encoded(config, moved), document.keys() - config.document.keys()
+        if put or gone:
+            await self._records.change(_KIND, put, gone)
+        self._noted, self._digest = (config.document, config.order), config.apply_digest
 
     async def kept(self, config: ConfigView, keys: Collection[str], applied: str | None) -> ConfigView | None:
         """The configuration with these sections as the host has them. None if the records are not of what it has, the digest `applied`."""
@@ -37,3 +44,10 @@ class SectionsInEffect:
         if _DIGEST not in stored or (applied and stored[_DIGEST] != applied.encode()):
             return None
         return config.but({key: _decoder.decode(stored[key]) if key in stored else None for key in keys})
+
+
+def _encoded(config: ConfigView, keys: Collection[str]) -> dict[str, bytes]:
+    """The records of these sections, and that of the digest."""
+    return {key: msgspec.msgpack.encode((config.document[key], config.order[key])) for key in keys} | {
+        _DIGEST: config.apply_digest.encode()
+    }

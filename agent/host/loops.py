@@ -14,6 +14,7 @@ from agent.disk.applied_clock import AppliedClock
 from agent.edits.writer import problem_json
 from agent.host.allowed_portals import AllowedPortals
 from agent.host.apply_loop import ApplyLoop
+from agent.host.held_records import HeldRecords
 from agent.host.initiators import Initiators
 from agent.host.knowledge import Knowledge
 from agent.host.poll_loop import PollLoop
@@ -41,6 +42,7 @@ from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import Timing
+from apply.multipathd.readings import Readings
 from apply.reconcile.attempt import Preview
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.in_use import HostInUse
@@ -70,7 +72,7 @@ class Host:
         client = MultipathdClient(
             multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, busy_for=lambda: _busy_for(picture.config.model)
         )
-        devices, programs = Sysfs(), HostPrograms()
+        devices, programs, readings = Sysfs(), HostPrograms(), Readings()
         in_use = HostInUse(programs=programs)
         self._state = HostState(name, multipath)
         self._picture = picture
@@ -78,7 +80,8 @@ class Host:
         reconciler = Reconciler(
             self._paths,
             client,
-            records,
+            HeldRecords(records),
+            readings=readings,
             in_use=in_use,
             attached=devices.attached_wwids,
             udev=Udev(programs) if multipath.udev == "auto" else NoUdev(),
@@ -111,6 +114,7 @@ class Host:
             looks=_looks(self._paths, real=multipath.storage_tools == "auto"),
             initiators=Initiators(name, picture) if multipath.storage_tools == "auto" else None,
             skew=skew,
+            readings=readings,
         )
         self._applying = ApplyLoop(
             self._state,
@@ -121,6 +125,7 @@ class Host:
             engine,
             self._knowledge,
             tools_version=self._polling.collector.tools_version,
+            retell=self._polling.retell,
         )
 
     async def _wanted(self) -> ConfigView | None:

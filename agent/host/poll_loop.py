@@ -24,16 +24,19 @@ from apply.cells.node_facts import NodeFacts
 from apply.files.render import allow_list
 from apply.health.collect import Context, HealthCollector, acceptance_of
 from apply.health.expected import Acceptance
+from apply.health.maps.view import same_for_health
 from apply.health.nvme_sysfs import NvmeSysfs
+from apply.health.outcome import apply_cell
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.facts import Version
+from apply.multipathd.readings import Readings
 from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell, not_seen
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen
 from store.records import Records
 from store.replica import level
 
@@ -61,6 +64,7 @@ class PollLoop:
         looks: Sequence[Callable[[], Sequence[str]]] = (),
         initiators: Initiators | None = None,
         skew: Callable[[], Mapping[str, float]] = dict,
+        readings: Readings | None = None,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
         """`storages(cells)` adds to a poll's cells what stands on the maps, and the cells of this node's storages.
@@ -69,7 +73,13 @@ class PollLoop:
         nodes' wall clocks are ahead, `uptime()` gives the seconds since the host's boot.
         """
         self.collector = HealthCollector(
-            client, records, self._context, devices=devices, nvme=NvmeSysfs(devices.root).subsystems, patience=lambda: client.timeout
+            client,
+            records,
+            self._context,
+            devices=devices,
+            nvme=NvmeSysfs(devices.root).subsystems,
+            patience=lambda: client.timeout,
+            readings=readings,
         )
         picture.device_names = self.collector.device_names
         self._state = state
@@ -78,6 +88,8 @@ class PollLoop:
         self._storages = storages
         self._runner: Runner | None = None
         self._cells: list[Cell] = []
+        self._told: tuple[ConfigView, list[Cell]] | None = None
+        """What the last poll told, and by which configuration; None during a poll."""
         self._steady = Steady()
         self._peer_sizes = PeerSizes()
         self._remembered = RememberedPaths()
@@ -104,6 +116,18 @@ class PollLoop:
         """Take note of lives of other nodes that begin, and answer at once who asks what is remembered of it."""
         if change.health and self._remembered.look(self._engine.exchange.streams, self._state.name, change.health):
             self._state.poll.set()
+
+    def retell(self, config: ConfigView) -> None:
+        """Tell how apply fares now, which has not touched the host: without a poll, if `config` changes nothing for any map's health."""
+        if self._told is not None and self._runner is not None and self._state.outcome is not None:
+            before, cells = self._told
+            excused = any(cell.state == "pending" and cell.kind == MULTIPATH_MAP for cell in cells)  # maybe by the outcome of before
+            if not excused and same_for_health(before.model, config.model) and before.expected == config.expected:
+                self._told = (config, cells)
+                others = [cell for cell in cells if cell.kind != MULTIPATH_APPLY]
+                self._runner.observe([*others, apply_cell(self._state.outcome, time.time())])
+                return
+        self._state.poll.set()
 
     @property
     def reach(self) -> Reach:
@@ -142,8 +166,9 @@ class PollLoop:
     async def _poll(self) -> None:
         """Observe the host once. What keeps this node from looking is no reason to show what it saw before."""
         assert self._runner is not None
+        self._told = None
         await self._picture.ready()
-        begun = time.perf_counter()
+        begun, config = time.perf_counter(), self._picture.config
         await self._regain()
         try:
             self._cells = await self.collector.poll()
@@ -153,7 +178,9 @@ class PollLoop:
         cells = self._storages(self._cells) if self._cells else []  # before the first whole poll nobody knows which maps there are
         cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
         told = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
-        self._runner.observe([*told, self._reach_cell(), *self._offers()])
+        told += [self._reach_cell(), *self._offers()]
+        self._runner.observe(told)
+        self._told = (config, told) if config is self._picture.config else None
         self._took = time.perf_counter() - begun
 
     # -- what was learned ---------------------------------------------------------------------------------------------

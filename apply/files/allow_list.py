@@ -7,6 +7,7 @@ into `#`. The tools never turn one back: they append. (libmultipath/wwids.c)
 import hashlib
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 HEADER = (
     b"# Multipath wwids, Version : 1.0\n"
@@ -37,7 +38,7 @@ class AllowList:
     @property
     def active(self) -> frozenset[str]:
         """The WWIDs that are allowed now."""
-        return frozenset(wwid for _, wwid in active_lines(self.content))
+        return _active(self.content)
 
     @property
     def sha256(self) -> str:
@@ -51,6 +52,8 @@ class AllowList:
         that holds nothing else: with more behind it, it is somebody's note.
         """
         missing = set(wwids) - self.active
+        if not missing:
+            return Addition()
         enable = {wwid: offset for offset, wwid in reversed([*_lines(self.content, b"#")]) if wwid in missing and self._bare(offset, wwid)}
         new = sorted(missing - enable.keys())
         if not new:
@@ -61,6 +64,12 @@ class AllowList:
     def _bare(self, offset: int, wwid: str) -> bool:
         end = offset + len(wwid.encode("utf-8", "surrogateescape")) + 2
         return self.content[end : end + 1] in (b"", b"\n")
+
+
+@lru_cache(maxsize=1)
+def _active(content: bytes) -> frozenset[str]:
+    """An apply reads the file before each of its steps."""
+    return frozenset(wwid for _, wwid in active_lines(content))
 
 
 def active_lines(content: bytes) -> Iterator[tuple[int, str]]:

@@ -3,9 +3,11 @@
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read
+from store.limits import limit
 
 _SPECIAL_IN_ERE = re.compile(r"[.\[\](){}\\*+?^$|]")
 
@@ -31,27 +33,31 @@ class MainFile:
 
     def without_aliases(self, wwids: Collection[str]) -> "MainFile":
         """The same, but these LUNs are named by their WWIDs."""
-        luns = {
-            wwid: {keyword: value for keyword, value in options.items() if keyword != "alias" or wwid not in wwids}
-            for wwid, options in self.luns.items()
-        }
-        return replace(self, luns=luns)
+        named = self.luns.keys() & wwids
+        bare = {wwid: {keyword: value for keyword, value in self.luns[wwid].items() if keyword != "alias"} for wwid in named}
+        return replace(self, luns={**self.luns, **bare}) if bare else self
 
     def text(self) -> str:
         """The file's text behind the header."""
         lines = _section("defaults", self.defaults, "") if self.defaults else []
         lines += _section("overrides", self.overrides, "") if self.overrides else []
         if self.luns:
-            lines += ["blacklist_exceptions {", *(f"\twwid {quote(_exactly(wwid))}" for wwid in sorted(self.luns)), "}", "multipaths {"]
-            lines += [line for _, options in sorted(self.luns.items()) for line in _section("multipath", options, "\t")]
-            lines.append("}")
+            exceptions, sections = zip(*(_of_lun(wwid, *self.luns[wwid].items()) for wwid in sorted(self.luns)), strict=True)
+            lines += ["blacklist_exceptions {", *exceptions, "}", "multipaths {", *sections, "}"]
         return "\n".join(lines) + "\n"
 
 
+@lru_cache(maxsize=2)
 def read_main_file(text: str) -> MainFile:
     """What the text of a main file on the disk sets, whichever version wrote it."""
     root = read(text)
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
+
+
+@lru_cache(maxsize=2 * limit("luns_per_node"))
+def _of_lun(wwid: str, *options: tuple[str, str]) -> tuple[str, str]:
+    """A LUN's exception from blacklists, and its section."""
+    return f"\twwid {quote(_exactly(wwid))}", "\n".join(_section("multipath", dict(options), "\t"))
 
 
 def _section(name: str, options: Mapping[str, str], indent: str) -> list[str]:

@@ -116,7 +116,7 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
     luns = {wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in kept.items()}
     for wwid in sorted(allow_list(model)):
         lun = model.luns[wwid]
-        options = _supported(WWID_PREFIX + wwid, Scope.WWID, model, lun.options, version, skipped)
+        options = _supported(WWID_PREFIX + wwid, Scope.WWID, model, lun.options, version, skipped) if lun.options else {}
         luns[wwid] = {**placed.luns, **options, "wwid": wwid} | ({} if lun.alias is None else {"alias": lun.alias})
     return MainFile(defaults, luns, placed.overrides)
 
@@ -139,16 +139,16 @@ def _supported(
 ) -> dict[str, str]:
     """The options as this release takes them, without those that it does not know."""
     result: dict[str, str] = {}
-    release = ".".join(map(str, version or ()))
     for keyword, value in sorted(options.items()):
         option = _OPTIONS[scope][keyword]
         spelled = supported(option, value, version)
+        if spelled is not None and (version is None or model.level >= TO_ALL_THAT_KNOW or version >= _HELD_BACK.get(keyword, version)):
+            result[keyword] = spelled
+            continue
+        release = ".".join(map(str, version or ()))
         message, needed = f"multipath-tools {release} knows no {option.name} {value}; left out on this node", option.values_since.get(value)
         hint = f"it needs {'.'.join(map(str, max(option.since, needed or option.since)))}"
         if spelled is not None:
-            if version is None or model.level >= TO_ALL_THAT_KNOW or version >= _HELD_BACK.get(keyword, version):
-                result[keyword] = spelled
-                continue
             message = f"{option.name} {value} is left out on this node"
             hint = f"`pathmesh cluster level --raise {TO_ALL_THAT_KNOW}` puts it in"
         skipped.append(Problem(RENDER_UNSUPPORTED_OPTION, key, message, option.name, hint, Severity.WARNING))

@@ -8,6 +8,7 @@ another one, a damaged one or one of another version says nothing.
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
@@ -75,6 +76,7 @@ def encode_written(written: Written, host: str) -> bytes:
     return msgspec.json.encode(_File(KIND, host, _sum(host, content), msgspec.Raw(content))) + b"\n"
 
 
+@lru_cache(maxsize=1)
 def decode_written(data: bytes, host: str) -> Written | None:
     """Read `encode_written`'s bytes; None for those of another host, and for anything else."""
     try:

@@ -108,7 +108,15 @@ def path_classes(found: Map) -> frozenset[PathClass]:
 
 def is_usable(found: Map) -> bool:
     """Whether any path of a map can serve I/O, now or after a failover."""
-    return not USABLE.isdisjoint(path_classes(found))
+    return has_path(found, USABLE)
+
+
+def has_path(found: Map, classes: frozenset[PathClass]) -> bool:
+    """Whether a map has a path of one of these classes; of most maps the first one tells."""
+    groups = found.path_groups
+    if groups and groups[0].paths and path_class(groups[0].paths[0])[0] in classes:
+        return True
+    return not classes.isdisjoint(path_classes(found))
 
 
 @dataclass(frozen=True)

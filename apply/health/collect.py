@@ -5,7 +5,7 @@ import contextlib
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
@@ -22,13 +22,12 @@ from apply.health.visible import MOST, PER_CELL, more_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.facts import Asks, DaemonFacts, Version, facts_cell, host_notes, read_version
+from apply.multipathd.readings import Readings
 from apply.multipathd.topology import clean
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.errors import PathmeshError, listed
 from store.health.cells import Cell
 from store.records import Records
-
-Read = TypeVar("Read")
 
 BASELINES = "baseline"
 
@@ -88,11 +87,12 @@ class HealthCollector:
         nvme: Callable[[], tuple[Subsystem, ...]] = tuple,
         notes: Callable[[], tuple[str, ...]] = host_notes,
         patience: Callable[[], float | None] = lambda: None,
+        readings: Readings | None = None,
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._client = client
-        self._questions = Questions(client, patience)
+        self._questions = Questions(client, patience, readings or Readings())
         self._records = records
         self._context = context
         self._devices: DeviceFacts = devices or NoFacts()
@@ -151,8 +151,7 @@ class HealthCollector:
             doing=self.facts.doing,
             answered=self.facts.answered,
         )
-        view = await asyncio.to_thread(self._looked_at, view)
-        derived, fault = await self._derived(view, context.acceptances)
+        view, derived, fault = await self._derived(view, context.acceptances)
         self._memory = derived.memory
         nvme = await self._observe_nvme(view, learning=context.learning and not fault)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, fault)]
@@ -177,17 +176,24 @@ class HealthCollector:
         """
         return self.facts.version or await read_version(self._client)
 
-    async def _derived(self, view: HostView, acceptances: Mapping[str, Acceptance]) -> tuple[Derived, str]:
-        """The cells, and why what was learned could not be kept, if so; it is tried again with the next poll."""
-        before: dict[str, Baseline] = {}
+    async def _derived(self, view: HostView, acceptances: Mapping[str, Acceptance]) -> tuple[HostView, Derived, str]:
+        """The view with what the kernel knows, the cells, and why what was learned could not be kept, if so: the next poll tries again."""
         try:
             before = await self._known_baselines()
-            known = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
-            derived = await asyncio.to_thread(derive, view, self._memory, known)
+        except PathmeshError as error:
+            return *await asyncio.to_thread(self._look_and_derive, replace(view, learning=False), {}), error.message
+        known = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
+        view, derived = await asyncio.to_thread(self._look_and_derive, view, known)
+        try:
             await self._remember(before, dict(derived.baselines))
         except PathmeshError as error:
-            return await asyncio.to_thread(derive, replace(view, learning=False), self._memory, before), error.message
-        return derived, ""
+            return view, await asyncio.to_thread(derive, replace(view, learning=False), self._memory, before), error.message
+        return view, derived, ""
+
+    def _look_and_derive(self, view: HostView, baselines: Mapping[str, Baseline]) -> tuple[HostView, Derived]:
+        """All that blocks, in one go: a change of threads is dear."""
+        view = self._looked_at(view)
+        return view, derive(view, self._memory, baselines)
 
     async def _observe_nvme(self, view: HostView, *, learning: bool) -> list[Cell]:
         """The cells of the native NVMe subsystems. Their controllers are learned as a LUN's paths are."""

@@ -47,7 +47,8 @@ def show(before: Shown | None, state: str, reasons: tuple[Code, ...], now: float
     """What to show after a poll that found `state`."""
     if before is None:
         return Shown(state, reasons, state)
-    if before.state == before.found == state and before.reasons == reasons and not before.changes:
+    none_ends = not before.changes or now - before.changes[0] < FLAP_SECONDS
+    if before.state == before.found == state and before.reasons == reasons and none_ends:
         return before
     changes = tuple(at for at in before.changes if now - at < FLAP_SECONDS)
     if state != before.found and "unknown" not in (state, before.found):

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
-from functools import partial
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
@@ -35,7 +35,7 @@ class MapView:
     paths: tuple[PathView, ...]
     suspended: bool
 
-    @property
+    @cached_property
     def usable(self) -> frozenset[str]:
         """The identities of the paths that can serve I/O, now or after a failover."""
         return frozenset(view.id for view in self.paths if view.cls in USABLE)
@@ -86,7 +86,7 @@ def observe_maps(
 
     `known` are the identities that are expected, by WWID.
     """
-    expected, former = known or {}, before or {}
+    expected, former, devices = known or {}, before or {}, facts.tokens()
     names: dict[str, set[str]] | None = None
     maps: dict[str, MapView] = {}
     memory: dict[PathKey, PathMemory] = {}
@@ -96,8 +96,9 @@ def observe_maps(
         wwid = found.uuid
         hcil = seen[wwid].hcil if wwid in seen else _NOWHERE
         old, awaited = former.get(wwid), expected.get(wwid, ())
-        grouped = list(found.paths())
-        tokens = [facts.token(path.dev) for _, path in grouped]
+        tokens = [devices.get(path.dev) for group in found.path_groups for path in group.paths]
+        if None in tokens:  # whether such a path is gone depends on the map's device
+            tokens.append(devices.get(found.sysfs))
         if old is not None and old.map is found and old.hcil is hcil and old.known == awaited and old.tokens == tokens:
             maps[wwid], sightings[wwid] = old.view, old
             memory.update(old.paths)
@@ -106,7 +107,7 @@ def observe_maps(
             since[wwid] = suspended.get(wwid, now)
         names = _names(paths, expected) if names is None else names
         stuck = wwid in since and now - since[wwid] >= SUSPENDED_SECONDS
-        views, of_paths = _paths(found, grouped, facts, hcil, names.get(wwid, ()), paths, now)
+        views, of_paths = _paths(found, list(found.paths()), facts, hcil, names.get(wwid, ()), paths, now)
         memory.update(of_paths)
         maps[wwid] = view = MapView(found, views, stuck)
         if wwid not in since and all(each.transient_since is None for each in of_paths.values()):

@@ -3,19 +3,17 @@
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Generic, TypeVar
 
 from apply.health.classify import is_at_rest
 from apply.multipathd.client import DaemonTimeout, MultipathdError
 from apply.multipathd.facts import Asks, DaemonFacts, daemon_down, read_facts
-from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, Seen, Topology, parse, parse_paths, parse_sizes
+from apply.multipathd.readings import Readings
+from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, Seen, Topology
 from store.codes.entry import MaybeCode
 from store.codes.host import DAEMON_TIMEOUT
 
 BUSY_SECONDS = 60.0
 """So long after its last answer a daemon that reads its files is busy; then nobody knows what became of the maps."""
-
-Read = TypeVar("Read")
 
 
 @dataclass(frozen=True)
@@ -30,19 +28,6 @@ class Answers:
     sizes: Mapping[str, int] = field(default_factory=dict)
     failure: MaybeCode = ""
     fresh: bool = True
-
-
-class _Reader(Generic[Read]):
-    """Reads an answer, unless it is the same as the last one: most are."""
-
-    def __init__(self, read: Callable[[str], Read]) -> None:
-        self._read = read
-        self._last: tuple[str, Read] | None = None
-
-    def read(self, text: str) -> Read:
-        if self._last is None or self._last[0] != text:
-            self._last = (text, self._read(text))
-        return self._last[1]
 
 
 class _Patient:
@@ -63,11 +48,11 @@ class _Patient:
 class Questions:
     """What is asked at each poll. `patience()` gives the seconds that one question may take; None leaves that to the client."""
 
-    def __init__(self, client: Asks, patience: Callable[[], float | None]) -> None:
+    def __init__(self, client: Asks, patience: Callable[[], float | None], readings: Readings) -> None:
         self.facts = DaemonFacts("unknown")
         """What was learned of the daemon last."""
         self._client = _Patient(client, patience)
-        self._maps, self._paths, self._sizes = _Reader(parse), _Reader(parse_paths), _Reader(parse_sizes)
+        self._maps, self._paths, self._sizes = readings.maps, readings.paths, readings.sizes
         self._doing = ""
         self._last: tuple[float, Answers] | None = None
         """The last whole answer, and when it came in monotonic seconds."""

@@ -1,5 +1,6 @@
 """What identifies a path and is not in the daemon's JSON: the port through which the rest of `apply` asks for it. Pure."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -38,8 +39,8 @@ class PathFacts(Protocol):
 
     def gone(self, dev: str, sysfs: str, wwid: str) -> bool: ...
 
-    def token(self, dev: str) -> object:
-        """Equal to the last one as long as everything that is told of this device is as it was."""
+    def tokens(self) -> Mapping[str, object]:
+        """For each device that is there, what equals its last one as long as everything that is told of the device is as it was."""
         ...
 
 
@@ -61,8 +62,8 @@ class NoFacts:
     def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
         return False
 
-    def token(self, dev: str) -> object:
-        return None
+    def tokens(self) -> Mapping[str, object]:
+        return {}
 
     def map_size(self, sysfs: str, wwid: str) -> int | None:
         return None

@@ -47,9 +47,7 @@ class Sysfs:
 
     def map_size(self, sysfs: str, wwid: str) -> int | None:
         """The map's exact size in bytes."""
-        if not _DM.fullmatch(sysfs) or _attribute(f"{self._block}/{sysfs}/dm/uuid") != f"mpath-{wwid}":
-            return None
-        return self.path_size(sysfs)
+        return self.path_size(sysfs) if self._is_map(sysfs, wwid) else None
 
     def path_size(self, dev: str) -> int | None:
         """The exact size in bytes of what is there under this name now."""
@@ -58,10 +56,10 @@ class Sysfs:
 
     def map_device(self, sysfs: str, wwid: str) -> Path | None:
         """The sysfs directory of `dm-N` if it is this WWID's map."""
-        if not _DM.fullmatch(sysfs):
-            return None
-        device = self._block / sysfs
-        return device if _read(device / "dm" / "uuid") == f"mpath-{wwid}" else None
+        return self._block / sysfs if self._is_map(sysfs, wwid) else None
+
+    def _is_map(self, sysfs: str, wwid: str) -> bool:
+        return _DM.fullmatch(sysfs) is not None and _attribute(f"{self._block}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
 
     def find_map(self, wwid: str) -> Path | None:
         """The sysfs directory of this WWID's map, whatever its number."""
@@ -72,11 +70,7 @@ class Sysfs:
 
     def attached_wwids(self) -> frozenset[str]:
         """WWIDs of the SCSI disks of this host as multipathd would name them, whether or not it looks at them."""
-        try:
-            with os.scandir(self._block) as entries:
-                inodes = {entry.name: entry.inode() for entry in entries}
-        except OSError:
-            inodes = {}
+        inodes = self._inodes()
         for known in (self._known, self._places):
             for name in known.keys() - inodes.keys():
                 known.pop(name, None)  # an apply may look at the same time, in another thread
@@ -109,10 +103,19 @@ class Sysfs:
         """Whether the kernel has taken away this path of the map `sysfs` (`dm-N`) while multipathd still lists it."""
         return self._inode(dev) is None and self.map_device(sysfs, wwid) is not None
 
-    def token(self, dev: str) -> object:
-        """The device's inode; of one that is not there, or of which not everything is known yet, something that equals nothing."""
-        inode, known = self._inode(dev), self._known.get(dev)
-        return inode if inode is not None and known is not None and known.inode == inode else object()
+    def tokens(self) -> dict[str, object]:
+        """Each device's inode; of one of which not everything is known yet, something that equals nothing."""
+        return {
+            dev: inode if (known := self._known.get(dev)) is not None and known.inode == inode else object()
+            for dev, inode in self._inodes().items()
+        }
+
+    def _inodes(self) -> dict[str, int]:
+        try:
+            with os.scandir(self._block) as entries:
+                return {entry.name: entry.inode() for entry in entries}
+        except OSError:
+            return {}
 
     # -- one device ---------------------------------------------------------------------------------------------------
 

@@ -8,7 +8,8 @@ from typing import TypeVar
 
 from apply.multipathd.client import CommandFailed, DaemonGarbage, DaemonTimeout
 from apply.multipathd.facts import Asks, Version, read_version
-from apply.multipathd.topology import PATHS_COMMAND, Live, parse_paths
+from apply.multipathd.readings import Readings
+from apply.multipathd.topology import PATHS_COMMAND, Live
 from apply.multipathd.topology import parse as parse_maps
 from apply.syntax.reader import read
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
@@ -46,7 +47,10 @@ class ReconfigureFailed(UnavailableError):
 class Daemon:
     """One multipathd."""
 
-    def __init__(self, client: Asks, timing: Timing, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
+    def __init__(
+        self, client: Asks, timing: Timing, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep, readings: Readings | None = None
+    ) -> None:
+        self._readings = readings or Readings()
         self._client = client
         self._timing = timing
         self._sleep = sleep
@@ -59,10 +63,12 @@ class Daemon:
         config = await asyncio.to_thread(read, await self._client.ask("show config local"))
         if pid is None or not any(config.sections()):
             raise DaemonGarbage("multipathd's answer to `show daemon` or `show config local` makes no sense")
-        topology = await asyncio.to_thread(parse_maps, await self._client.ask("show maps json"))
+        topology = await asyncio.to_thread(self._readings.maps.read, await self._client.ask("show maps json"))
         if not topology.complete or topology.unreadable:
             raise DaemonGarbage(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
-        self.last = Live(int(pid[1]), config, topology, parse_paths(await self._client.ask(PATHS_COMMAND)))
+        live = Live(int(pid[1]), config, topology, self._readings.paths.read(await self._client.ask(PATHS_COMMAND)))
+        if self.last is None or self.last.config is not config or self.last != live:  # else what was worked out of it stays
+            self.last = live
         return self.last
 
     async def ask(self, question: str) -> str:

@@ -26,7 +26,7 @@ Whole = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
 """A number that fits into a message to other nodes."""
 
 
-class Path(msgspec.Struct, frozen=True):
+class Path(msgspec.Struct, frozen=True, gc=False):
     """One path as the daemon sees it; words are the daemon's own."""
 
     dev: str = "-"
@@ -45,7 +45,7 @@ class Path(msgspec.Struct, frozen=True):
     marginal_st: str = "normal"
 
 
-class PathGroup(msgspec.Struct, frozen=True):
+class PathGroup(msgspec.Struct, frozen=True, gc=False):
     """One path group in the daemon's order."""
 
     selector: str = ""
@@ -56,7 +56,7 @@ class PathGroup(msgspec.Struct, frozen=True):
     paths: tuple[Path, ...] = ()
 
 
-class Map(msgspec.Struct, frozen=True):
+class Map(msgspec.Struct, frozen=True, gc=False):
     """One multipath map. `uuid` is the WWID. The count `paths` that the daemon prints is left out: it counts paths that serve no I/O."""
 
     uuid: str = ""
@@ -392,3 +392,8 @@ class Live:
     def names(self) -> dict[str, str]:
         """The maps' names by WWID."""
         return {found.uuid: found.name for found in self.topology.maps}
+
+    @cached_property
+    def luns(self) -> Mapping[str, Mapping[str, str]]:
+        """What is in effect of each LUN's own section, by WWID."""
+        return self.config.luns()

@@ -95,7 +95,7 @@ class Attempt:
         """
         if self.main is None or self.before is None:
             return False
-        names, given = self.before.names, self.before.config.luns()
+        names, given = self.before.names, self.before.luns
         waiting = names_to_free(self.names, names)
         return any(self.plan.touches or given.get(wwid, {}).get("alias") != names[wwid] for wwid in waiting)
 

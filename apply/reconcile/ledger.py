@@ -31,12 +31,12 @@ class Ledger:
         self._records = records
         self._beside = beside
         self.unwritten = ""
+        self._decoded: tuple[Mapping[str, bytes], Mapping[str, Owned]] = ({}, {})
 
     async def load(self) -> Remembered:
         """Everything. A record that cannot be read counts as absent: then nothing on the host is ours, which is the safe side."""
         apply = await self._records.load(KIND)
-        owned = await self._records.load(OWNED)
-        rows = {wwid: row for wwid, data in owned.items() if wwid != _NUMBER and (row := _decode(data, Owned)) is not None}
+        rows = self._rows(await self._records.load(OWNED))
         return Remembered(
             _decode(apply.get(_JOURNAL), Journal),
             _decode(apply.get(_OUTCOME), ApplyOutcome),
@@ -45,6 +45,14 @@ class Ledger:
             rows,
             written=found.files if self._beside and (found := self._beside.read()) else {},
         )
+
+    def _rows(self, stored: Mapping[str, bytes]) -> Mapping[str, Owned]:
+        """The rows of ownership that can be read."""
+        lines = dict(stored)
+        lines.pop(_NUMBER, None)
+        if lines != self._decoded[0]:
+            self._decoded = (lines, {wwid: row for wwid, data in lines.items() if (row := _decode(data, Owned)) is not None})
+        return self._decoded[1]
 
     async def take_back(self, allowed: Collection[str], now: float) -> None:
         """Go by the note on the host if it is newer than these records: they are those of a new node, or were put back.
@@ -69,8 +77,7 @@ class Ledger:
         if files is None:
             committed = _decode((await self._records.load(KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
-        rows = {wwid: _decode(data, Owned) for wwid, data in stored.items() if wwid != _NUMBER}
-        lines = {wwid: row.name for wwid, row in rows.items() if row is not None and row.confirmed}
+        lines = {wwid: row.name for wwid, row in self._rows(stored).items() if row.confirmed}
         if (before.files, before.lines) == (files, lines) if before else not (files or lines):
             return
         number = max(_decode(stored.get(_NUMBER), int) or 0, before.number if before else 0) + 1

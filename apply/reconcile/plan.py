@@ -163,7 +163,7 @@ def _takes_away(present: MainFile, wanted: MainFile, configured: Collection[str]
     """
     if present.defaults.keys() - wanted.defaults.keys() or present.luns.keys() - wanted.luns.keys():
         return True
-    lost = ((wwid, options.keys() - wanted.luns[wwid].keys()) for wwid, options in present.luns.items())
+    lost = ((wwid, options.keys() - wanted.luns[wwid].keys()) for wwid, options in present.luns.items() if options != wanted.luns[wwid])
     return any("alias" in options or (options and wwid not in configured) for wwid, options in lost)
 
 
@@ -173,9 +173,9 @@ def leaving_names(desired: Desired, verified: Mapping[str, RenderedFile], owned:
     They may be in use. A LUN without an alias is among them only if its line in the allow-list is ours, which stays as long: then the rest
     of what makes its map has to stay too. A name that another LUN is to have is not among them.
     """
-    taken = set(wanted_names(desired).values())
     luns = read_main_file(text_of(verified.get(MAIN))).luns
     leaving = {wwid: options.get("alias", wwid) for wwid, options in luns.items() if wwid not in desired.allow_list}
+    taken = set(wanted_names(desired).values()) if leaving else ()
     return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (name != wwid or wwid in owned)}
 
 
@@ -190,6 +190,8 @@ def names_to_free(names: Mapping[str, str], live: Mapping[str, str]) -> frozense
 
     `names` are the wanted and `live` the present ones, both by WWID.
     """
+    if names.items() <= live.items() and len({*live.values()}) == len(live):
+        return frozenset()
     holder = {name: wwid for wwid, name in live.items()}
     takers = ((wwid, holder[name]) for wwid, name in names.items() if name in holder and wwid in live)
     return frozenset(other for wwid, other in takers if other != wwid and other in names and live[other] != other)

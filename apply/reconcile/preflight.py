@@ -121,7 +121,7 @@ def renamed_luns(names: Mapping[str, str], known: Collection[str], live: Live, n
     `names` are the wanted names by WWID, `known` the LUNs of our verified files. A name that somebody's own file gives stays, unless we
     give another one; those that we merely `noted` are nobody's.
     """
-    given = {wwid for wwid, values in live.config.luns().items() if "alias" in values and wwid not in noted}
+    given = {wwid for wwid, values in live.luns.items() if "alias" in values and wwid not in noted}
     return {
         wwid: live.names[wwid]
         for wwid, name in sorted(names.items())

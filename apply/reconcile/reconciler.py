@@ -37,6 +37,7 @@ from apply.host.udev import NoUdev, Triggers
 from apply.multipathd.client import MultipathdError, NotInstalled
 from apply.multipathd.control import Daemon, ReconfigurePending, Timing
 from apply.multipathd.facts import Asks
+from apply.multipathd.readings import Readings
 from apply.multipathd.topology import Live
 from apply.reconcile.attempt import Attempt, Preview, finished, outcome_of, preview, told
 from apply.reconcile.journal import Remembered
@@ -79,13 +80,14 @@ class Reconciler:
         facts: PathFacts | None = None,
         accept_renames: bool = False,
         timing: Timing | None = None,
+        readings: Readings | None = None,
         reach: Reach = real_reach,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._paths = paths
         self._clock = clock
         self._accept_renames = accept_renames
-        self._daemon = Daemon(client, timing or Timing(), sleep)
+        self._daemon = Daemon(client, timing or Timing(), sleep, readings)
         self._ledger = Ledger(records, WrittenRecord(paths.written, paths.machine_id))
         self._in_use = in_use or NothingInUse()
         self._ownership = Ownership(paths.wwids, self._ledger, clock, self._in_use, reach)

@@ -48,7 +48,7 @@ async def with_noted_names(
     Of the latter each is given with what uses it.
     """
     if not desired.empty:
-        taken = set(wanted_names(desired).values())
+        taken = set(wanted_names(desired).values()) if noted else ()
         keeps = not accept_renames
         names = {wwid: name for wwid, name in noted.items() if keeps and wwid not in desired.allow_list and name not in taken}
         return _with_names(desired, names), {}
@@ -102,7 +102,7 @@ def affected_maps(live: Live, managed: Collection[str], allowed_after: Collectio
 
 def _aliases(live: Live) -> dict[str, str]:
     """The names that files give, by WWID."""
-    return {wwid: values["alias"] for wwid, values in live.config.luns().items() if "alias" in values}
+    return {wwid: values["alias"] for wwid, values in live.luns.items() if "alias" in values}
 
 
 def names_of_luns_away(attempt: Attempt, live: Live, paths: HostPaths) -> dict[str, str]:

@@ -11,7 +11,7 @@ from pathlib import PurePath
 
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES
-from apply.health.classify import USABLE, PathClass, is_usable, path_classes
+from apply.health.classify import PathClass, is_usable, path_classes
 from apply.health.outcome import ApplyError
 from apply.multipathd.topology import Live, Map
 from apply.reconcile.plan import sorted_names
@@ -107,10 +107,12 @@ def _loss(new: Map | None) -> str:
     """What a map lost to its configuration. Paths that failed were lost to something else."""
     if new is None:
         return "lost its device"
+    if is_usable(new):
+        return ""
     classes = path_classes(new)
     if not classes:
         return "lost all its paths"
-    return "" if classes & {*USABLE, PathClass.FAILED} else "has no path any more that multipathd can check"
+    return "" if PathClass.FAILED in classes else "has no path any more that multipathd can check"
 
 
 def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
@@ -133,9 +135,9 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
             inside = [part.values("user_friendly_names") for part in (section, *section.sections())]
             if any(options.get("user_friendly_names") in ("yes", "1", "on") for options in inside):
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
-    blocks = live.config.luns()
+    blocks = live.luns
     for wwid, values in sorted(wanted.main.luns.items()):
-        if wwid not in live.maps:
+        if wwid not in live.maps or values == blocks.get(wwid):
             continue
         for key, value in sorted(values.items()):
             found = blocks.get(wwid, {}).get(key)
@@ -201,7 +203,7 @@ def _spelled(values: Mapping[str, str]) -> dict[str, str]:
 
 def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
     """Names that multipathd did not give; one that somebody's own file asks for is told by that."""
-    given = live.config.luns()
+    given = live.luns
     return [
         ApplyError(
             ALIAS_CONFLICT,

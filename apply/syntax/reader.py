@@ -11,17 +11,24 @@ multipathd refuses nothing: it warns, and leaves out what has no meaning. So doe
 text looks at them, who wants to know what is in effect does not.
 """
 
+import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
 
+import msgspec
+
 from apply.options.problems import shown
 from apply.syntax.keywords import FILE, KnownSection
-from apply.syntax.lexer import Line, Token, TokenKind, is_brace, lines, tokenise, value_of
+from apply.syntax.lexer import LINE_BYTES, Line, Token, TokenKind, is_brace, lines, tokenise, value_of
+from store.limits import limit
 
 # multipathd takes these for headers wherever they stand.
 _HEADERS = frozenset({*FILE.sections, "device", "multipath"})
+_MAY_OPEN = _HEADERS.union(*(section.sections for section in FILE.sections.values()))
+_PLAIN = re.compile(r'([ \t]*)(?:([a-z_0-9]+) (?:"([ !#-~]*)"|([\w./:+-]+)|\{)|(\})|#.*|)', re.ASCII)
+_PLAIN_LENGTH = LINE_BYTES // 4
+"""No line of so many characters is read as two."""
 
 
 class SyntaxFault(NamedTuple):
@@ -32,8 +39,7 @@ class SyntaxFault(NamedTuple):
     message: str
 
 
-@dataclass(frozen=True, slots=True)
-class Statement:
+class Statement(msgspec.Struct, frozen=True, gc=False):
     """A keyword with its value, or a section with the statements in it (`value` None)."""
 
     keyword: str
@@ -82,6 +88,48 @@ def parse(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
 
     The last few are remembered: a host is read back again and again, and what it says rarely changes.
     """
+    plain = _plain(text)
+    return (plain, ()) if plain is not None else _tokenised(text)
+
+
+def _plain(text: str) -> Statement | None:
+    """The tree of a faultless text in the form that programs print, without cutting it into tokens; None for any other."""
+    rows = text.split("\n")
+    if max(map(len, rows)) > _PLAIN_LENGTH:
+        return None
+    inside: list[Statement] = []
+    around: list[list[Statement]] = []
+    for number, line in enumerate(map(_plain_line, rows), start=1):
+        if line is None:
+            return None
+        keyword, value, column, value_column = line
+        if value is not None:
+            inside.append(Statement(keyword, value, number, column, value_column))
+        elif keyword == "}":
+            if not around:
+                return None
+            inside = around.pop()
+        elif keyword:
+            around.append(inside)
+            inside = []
+            around[-1].append(Statement(keyword, None, number, column, column, inside))
+    return None if around else Statement("", None, children=inside)
+
+
+@lru_cache(maxsize=8 * limit("luns_per_node"))
+def _plain_line(line: str) -> tuple[str, str | None, int, int] | None:
+    """Keyword, value and their columns; the keyword is `}` at a section's end, and empty where nothing is said."""
+    found = _PLAIN.fullmatch(line)
+    if found is None:
+        return None
+    indent, keyword, quoted, bare, closing = found.groups()
+    value = bare or quoted
+    if value is not None and keyword in _MAY_OPEN:
+        return None
+    return keyword or closing or "", value, len(indent) + 1, len(indent) + len(keyword or "") + 2
+
+
+def _tokenised(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
     inside: list[Statement] = []
     root = Statement("", None, children=inside)
     faults: list[SyntaxFault] = []

@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from apply.config.model import Model
 from apply.health.classify import PathMemory, is_at_rest
 from apply.health.expected import Baseline, agree, expire, forget, observe, prefer, rest
 from apply.health.holddown import Shown, as_shown, show
@@ -32,7 +31,6 @@ class Told(NamedTuple):
     """The cell of a map, with all that it was made from: while that is the same, so is the cell."""
 
     found: MapView
-    model: Model
     baseline: Baseline
     disk: Disk | None
     others: tuple[object, ...]
@@ -53,6 +51,8 @@ class Memory:
     sightings: Mapping[str, Sighting] = field(default_factory=dict)
     told: Mapping[str, Told] = field(default_factory=dict)
     busy_since: float | None = None
+    rules: object = None
+    """What of the configuration holds for all maps, as it was for `told`."""
 
 
 @dataclass(frozen=True)
@@ -82,8 +82,10 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
     cells: list[Cell] = []
     shown: dict[str, Shown] = {}
     told: dict[str, Told] = {}
+    rules = (view.model.settings, view.model.storages)
+    told_before = memory.told if memory.rules == rules else {}
     for wwid in present:
-        told[wwid] = _told(view, seen.maps[wwid], learned.get(wwid, _NOTHING_LEARNED), disks.get(wwid), memory.told.get(wwid))
+        told[wwid] = _told(view, seen.maps[wwid], learned.get(wwid, _NOTHING_LEARNED), disks.get(wwid), told_before.get(wwid))
         cell = told[wwid].cell
         shown[wwid] = _held(memory.shown.get(wwid), cell, view.now)
         cells.append(as_shown(cell, shown[wwid], view.wall))
@@ -97,7 +99,10 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
             cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid]))
     cells.sort(key=lambda cell: cell.id)
     return Derived(
-        cells, Memory(seen.paths, seen.suspended, shown, disks, seen.sightings, told, busy_since), learned, len(seen.maps) - len(present)
+        cells,
+        Memory(seen.paths, seen.suspended, shown, disks, seen.sightings, told, busy_since, rules),
+        learned,
+        len(seen.maps) - len(present),
     )
 
 
@@ -120,7 +125,7 @@ def _learn(view: HostView, maps: Mapping[str, MapView], baselines: Mapping[str, 
     for wwid, found in maps.items():
         lun = view.model.luns.get(wwid)
         if lun is not None and lun.enabled:
-            learned = observe(result.get(wwid, Baseline()), found.usable, view.wall, settings.learn_window_seconds)
+            learned = observe(result.get(wwid, _NOTHING_LEARNED), found.usable, view.wall, settings.learn_window_seconds)
             learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
             result[wwid] = agree(prefer(learned, best_priority(found)), view.peer_sizes.get(wwid, ()))
     return result
@@ -137,22 +142,16 @@ def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None,
     """The cell of a map that is there, made anew only if something that it tells of is not what it was."""
     wwid = found.map.uuid
     others = (
+        view.model.luns.get(wwid),
         view.sizes.get(wwid),
         view.peer_sizes.get(wwid),
         view.peer_priorities.get(wwid),
         view.sessions,
         view.does_otherwise(wwid),
     )
-    if (
-        before is not None
-        and before.found is found
-        and before.model is view.model
-        and before.baseline is baseline
-        and before.disk is disk
-        and before.others == others
-    ):
+    if before is not None and before.found is found and before.baseline is baseline and before.disk is disk and before.others == others:
         return before
-    return Told(found, view.model, baseline, disk, others, present_cell(view, found, baseline, disk))
+    return Told(found, baseline, disk, others, present_cell(view, found, baseline, disk))
 
 
 def _busy_since(view: HostView, before: float | None) -> float | None:

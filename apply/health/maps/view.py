@@ -1,7 +1,7 @@
 """What is known of this host at one poll: the cells of its maps are made from it. Pure."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model
@@ -57,3 +57,11 @@ class HostView:
     def does_otherwise(self, wwid: str) -> bool:
         """Whether apply found that the map does something else than is configured."""
         return self.outcome is not None and wwid in self.outcome.differing
+
+
+def same_for_health(one: Model, other: Model) -> bool:
+    """Whether two models make the same cells of a host: they differ at most in comments of LUNs and in what only multipathd is told."""
+    if one.settings != other.settings or one.storages != other.storages or one.luns.keys() != other.luns.keys():
+        return False
+    pairs = ((lun, other.luns[wwid]) for wwid, lun in one.luns.items() if lun is not other.luns[wwid])
+    return all(old == new or old == replace(new, comment=old.comment, options=old.options) for old, new in pairs)

@@ -12,14 +12,14 @@ import msgspec
 
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES
-from apply.health.observation import MapView, observe_maps
+from apply.health.observation import MapView, Sighting, observe_maps
 from apply.health.outcome import ApplyError
 from apply.host.path_facts import PathFacts
 from apply.multipathd.control import Daemon
 from apply.multipathd.topology import Live
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.differences import differences, left_queueing, waits_for_a_path
-from apply.reconcile.maps.tables import Act, Owed, act, after_load, after_reconfigure, before_reconfigure
+from apply.reconcile.maps.tables import Act, Owed, act, after_load, after_reconfigure, before_reconfigure, is_whole
 from store.codes.maps import MAP_DIFFERS
 from store.errors import PathmeshError
 from store.records import Records
@@ -45,6 +45,7 @@ class MapCare:
         self._daemon = daemon
         self._records = records
         self._facts = facts
+        self._sightings: Mapping[str, Sighting] = {}
         self._owed: dict[str, Owed] | None = None
         self._before: Mapping[str, MapView] | None = None
         """The maps as they were before the daemon was told, until they were looked at again."""
@@ -63,7 +64,7 @@ class MapCare:
         owed = await self._load()
         views = await self._views(attempt.before)
         self._before = self._before or views
-        await self._keep(before_reconfigure(owed, views, _regrouped(attempt, views)))
+        await self._keep(before_reconfigure(owed, views, _regrouped(attempt, (wwid for wwid, view in views.items() if not is_whole(view)))))
 
     async def attend(self, attempt: Attempt) -> tuple[list[ApplyError], frozenset[str]]:
         """Do what is due, and say in what maps of the configuration still differ from it: notes, and their WWIDs.
@@ -108,7 +109,8 @@ class MapCare:
 
     async def _act(self, live: Live) -> Live:
         """Do what is due now; returns what is there then."""
-        views, owed = await self._views(live), await self._load()
+        owed = await self._load()
+        views = await self._views(live) if owed else {}
         due = {wwid: act(one, views.get(wwid)) for wwid, one in owed.items() if wwid not in live.topology.unreadable}
         await self._keep({wwid: Owed() for wwid, what in due.items() if what is Act.FORGET})
         loaded = [wwid for wwid, what in due.items() if what is Act.LOAD and await self._daemon.load_map(live.names[wwid])]
@@ -136,7 +138,8 @@ class MapCare:
 
     async def _views(self, live: Live) -> Mapping[str, MapView]:
         known = {wwid: one.before.paths for wwid, one in (self._owed or {}).items() if one.before is not None}
-        observed = await asyncio.to_thread(observe_maps, live.topology, live.seen, self._facts, {}, {}, 0.0, known)
+        observed = await asyncio.to_thread(observe_maps, live.topology, live.seen, self._facts, {}, {}, 0.0, known, self._sightings)
+        self._sightings = observed.sightings
         return observed.maps
 
     async def _load(self) -> dict[str, Owed]:

@@ -19,12 +19,14 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
 
     A value that the daemon has not taken over from our file is told of by `verify`. A suspended map is just being loaded.
     """
-    blocks, found = live.config.luns(), {}
+    blocks, found = live.luns, {}
     for wwid, wanted in main.luns.items():
         each, effective = live.maps.get(wwid), blocks.get(wwid, {})
         if each is None or each.dm_st == "suspend" or not each.path_groups:
             continue
-        taken = {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
+        taken = (
+            wanted if wanted == effective else {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
+        )
         told = "; ".join(_differences(taken, each))
         if told:
             found[wwid] = told
@@ -45,6 +47,11 @@ def _differences(wanted: Mapping[str, str], found: Map) -> Iterator[str]:
     queueing = _queueing(wanted.get("no_path_retry"), found)
     if queueing:
         yield queueing
+    if not wanted.keys().isdisjoint(("path_selector", "features", "path_grouping_policy")):
+        yield from _in_table(wanted, found)
+
+
+def _in_table(wanted: Mapping[str, str], found: Map) -> Iterator[str]:
     selectors = {group.selector for group in found.path_groups if group.selector}
     selector = wanted.get("path_selector")
     if selector and selectors and {" ".join(selector.split())} != {" ".join(each.split()) for each in selectors}:

@@ -33,7 +33,7 @@ class Keys(NamedTuple):
 
 async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[ApplyError]:
     """An error for each map whose key our files would change, and that is registered, or of which multipathd does not say."""
-    printed, defaults = live.config.luns(), live.config.merged("defaults").get(_KEY)
+    printed, defaults = live.luns, live.config.merged("defaults").get(_KEY)
     errors = []
     for wwid, found in sorted(live.maps.items()):
         ours, present = after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)

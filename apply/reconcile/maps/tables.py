@@ -90,10 +90,13 @@ def before_reconfigure(owed: Mapping[str, Owed], views: Mapping[str, MapView], r
 
 def after_reconfigure(owed: Owed, before: MapView | None, view: MapView) -> Owed:
     """The note once the daemon is done. `before` is the map as it was: a path may have failed just after it was noted."""
-    table, target = table_of(view), owed.before
+    target = owed.before
     if target is None and before is not None and not is_whole(view):
         target = table_of(before)
-    if target is None or target.paths != table.paths or (target == table and is_whole(view)):
+    if target is None:
+        return Owed()
+    table = table_of(view)
+    if target.paths != table.paths or (target == table and is_whole(view)):
         return Owed()
     return msgspec.structs.replace(owed, before=target, left=table, queueing=view.map.queueing)
 

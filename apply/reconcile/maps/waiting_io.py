@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from apply.files.main_file import MainFile
-from apply.health.classify import SERVING, path_classes
+from apply.health.classify import SERVING, has_path, path_classes
 from apply.health.outcome import ApplyError
 from apply.multipathd.topology import Live, Map
 from store.codes.host import WAITING_IO
@@ -18,8 +18,7 @@ _OPTION = "no_path_retry"
 
 def is_waited_for(found: Map) -> bool:
     """Whether I/O may be waiting for a path of a map."""
-    classes = path_classes(found)
-    return found.queues and bool(classes) and SERVING.isdisjoint(classes)
+    return found.queues and not has_path(found, SERVING) and bool(path_classes(found))
 
 
 def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool, overrides_lose: bool = False) -> dict[str, str]:
@@ -30,9 +29,11 @@ def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool,
     """
     found = {}
     for wwid, each in live.maps.items():
+        if not is_waited_for(each):
+            continue
         before = present.options_of(wwid).get(_OPTION)
         goes = before is not None or overrides_lose or (writes and each.queueing == "-")
-        if is_waited_for(each) and _OPTION not in wanted.options_of(wwid) and goes:
+        if _OPTION not in wanted.options_of(wwid) and goes:
             found[wwid] = "queue" if before is None or each.queueing in ("on", "-") else before
     return found
 

@@ -29,7 +29,7 @@ class Loop(ApplyLoop):
         parts: list[Any] = [
             SimpleNamespace(converge=converge, live=None, awaited=frozenset()),
             MemoryRecords(), SimpleNamespace(reached=reached),
-            SimpleNamespace(config=config), SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
+            SimpleNamespace(multipathd=None, config=config), SimpleNamespace(replica=SimpleNamespace(unconfirmed_keys=set())),
             SimpleNamespace(held=lambda: None),
         ]  # fmt: skip
         reconciler, records, clock, picture, engine, knowledge = parts
@@ -39,7 +39,7 @@ class Loop(ApplyLoop):
 
         super().__init__(
             HostState("n1", MultipathSettings(debounce_ms=0)), reconciler, records, clock, picture, engine, knowledge,
-            tools_version=version,
+            retell=lambda _config: None, tools_version=version,
         )  # fmt: skip
 
     async def _desired(self, config: Any, *, told: bool) -> Any:

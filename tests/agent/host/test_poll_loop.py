@@ -16,11 +16,12 @@ from agent.picture.maintenance import PREFIX, maintenance_value
 from agent.settings.file import MultipathSettings
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
+from apply.health.outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from store.document import WWID_PREFIX
 from store.errors import UnavailableError
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Reporter
 from store.records import MemoryRecords
 from store.replica.members import MemberState, member_value
@@ -403,3 +404,19 @@ async def test_an_acceptance_lasts_for_its_length(memory_cluster: Any, tmp_path:
     await cluster["n1"].writer.record({f"ack/n1/{W}": {"paths": BOTH[0], **{name: str(now + at) for name, at in written.items()}}})
     cell = await Watched(cluster["n1"], tmp_path).poll()
     assert now + left - 1 <= cell.detail["acked"]["expires"] <= time.time() + left + 1
+
+
+@pytest.mark.parametrize(("option", "polls"), [("comment", False), ("no-path-retry", False), ("min-paths", True)])
+async def test_an_edit_that_means_nothing_for_health_is_told_without_a_poll(
+    memory_cluster: Any, tmp_path: Path, option: str, polls: bool
+) -> None:
+    cluster = memory_cluster("n1")
+    await configure(cluster)
+    node = cluster["n1"]
+    watched = Watched(node, tmp_path)
+    before, state = await watched.poll(), watched.loop._state
+    await node.writer.record({KEY: {"nodes": "n1", option: "3"}})
+    state.outcome = ApplyOutcome(ApplyState.PENDING, "new")
+    watched.loop.retell(node.picture.config)
+    assert state.poll.is_set() is polls and watched.cell() == before
+    assert polls or node.picture.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"

@@ -83,3 +83,16 @@ def test_ancestry_has_no_number_of_discovery(root: Path) -> None:
 def test_attached_wwids_are_named_as_multipathd_names_them(root: Path) -> None:
     assert Sysfs(root).attached_wwids() == {"3600140500000001"}
     assert Sysfs(root / "nowhere").attached_wwids() == frozenset()
+
+
+def test_a_token_stays_once_its_device_was_read_and_until_another_takes_its_name(root: Path) -> None:
+    sysfs = Sysfs(root)
+    assert sysfs.tokens()["sda"] != sysfs.tokens()["sda"]
+    sysfs.ancestry("sda")
+    token = sysfs.tokens()["sda"]
+    assert sysfs.tokens()["sda"] == token
+    (root / "block/sda").rename(root / "former")
+    assert "sda" not in sysfs.tokens()
+    (root / "block/sdb").rename(root / "block/sda")
+    sysfs.ancestry("sda")
+    assert sysfs.tokens()["sda"] != token

@@ -1,14 +1,17 @@
 """What did not change is not worked out again: that makes a poll cheap, and must never show."""
 
 import dataclasses
+import itertools
 from collections.abc import Mapping
 from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.config.model import Lun, Storage
 from apply.health.expected import Baseline
 from apply.health.maps.derive import Memory, derive
+from apply.health.maps.view import same_for_health
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import Path, parse_paths
@@ -24,8 +27,8 @@ class Kernel(NoFacts):
     def __init__(self, version: int) -> None:
         self.version = version
 
-    def token(self, dev: str) -> object:
-        return self.version
+    def tokens(self) -> Mapping[str, object]:
+        return dict.fromkeys(("sda", "sdb", "sdc"), self.version)
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return IscsiPortal(f"10.0.0.{self.version}", 3260, 1)
@@ -50,6 +53,13 @@ LISTS = [
     for size, serial in (("64G", "S1"), ("128G", "S1"), ("64G", "S2"))
 ]
 MODELS = [model(), model(min_paths=1), model(learn_window_seconds=60)]
+MODELS += [model(Lun(W, expected_paths=4)), model(Lun(W, enabled=False)), model(Lun(W, comment="c", options={"prio": "alua"}))]
+MODELS += [
+    dataclasses.replace(
+        model(),
+        storages={"s": Storage("s", "iscsi", wwids=frozenset({W}), options={"multipath": "1", "target": IQN, "portals": "10.0.0.7:3260"})},
+    )
+]
 POLLS = st.fixed_dictionaries(
     {"seconds": st.sampled_from([1.0, 10.0, 31.0])},
     optional={
@@ -96,3 +106,24 @@ def test_what_apply_finds_of_a_map_that_did_not_change_is_told_at_once() -> None
     outcomes = [ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W], [])]
     polls = [view(there, 10.0 * n, model=MODELS[0], outcome=outcome) for n, outcome in enumerate([outcomes[0], *outcomes])]
     assert [MAP_DIFFERS in cell(found).detail["flags"] for found in poll(*polls)] == [False, False, True, False]
+
+
+def test_from_each_model_to_each_other() -> None:
+    for one, other in itertools.product(MODELS, MODELS):
+        before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
+        seen = view(MAPS[1], model=other)
+        anew = derive(seen, dataclasses.replace(before.memory, told={}), before.baselines).cells
+        assert derive(seen, before.memory, before.baselines).cells == anew
+        assert anew == before.cells or not same_for_health(one, other)
+
+
+def test_a_path_that_the_kernel_lacks_is_gone_once_it_has_the_map() -> None:
+    class WithMap(NoFacts):
+        def tokens(self) -> Mapping[str, object]:
+            return {"dm-0": object()}
+
+        def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
+            return True
+
+    found = poll(view(MAPS[1]), view(MAPS[1]), view(MAPS[1], facts=WithMap()))
+    assert [cell(each).detail["paths"]["visible"] for each in found] == [2, 2, 0]
