@@ -4,6 +4,9 @@ Evidence is any authenticated frame from the member itself, its beats that other
 member that a probe asked. Silence leads to a ping, then to probes through three others and suspicion, then to offline. A lost connection
 (the kernel said so) goes the same way faster: only evidence newer than the loss counts.
 
+A member that leaves a ping unanswered is *pressed*: pinged at every hurried tick. Many pings in vain, while others are heard, say more
+than silence does, and make it offline early. Only a few are pressed at a time: where many are late, more pings would make it worse.
+
 The observer's own health comes first (as in Lifeguard, Dadgar et al. 2017). One that was itself paused, or is late with its own work, moves
 its measures on by the time it lost instead of accusing others; and if all members fall silent at once, it is more likely cut off itself,
 and waits twice as long. After van Renesse's gossip failure detector and SWIM (Das et al., 2002).
@@ -22,6 +25,15 @@ QUIET_EVERY_MS = 4_000
 """A member that is heard through others alone is pinged too, so that one which cannot be heard directly is known as such."""
 SUSPECT_AFTER_MS = 3_200
 OFFLINE_AFTER_MS = 7_000
+PRESSED_OFFLINE_AFTER_MS = 3_700
+PRESS_AFTER_MS = 450
+"""How long the first ping has for its answer."""
+PRESS_EVERY_MS = 90
+PRESS_PINGS = 8
+"""So many pings must have been in vain. An observer that is late with its ticks takes longer for them."""
+PRESS_PROBE_AT = 3
+"""With this ping others are asked too, in time for a member that only they can reach."""
+PRESS_MOST = 3
 LOST_SUSPECT_AFTER_MS = 400
 LOST_OFFLINE_AFTER_MS = 1_800
 LOST_MARGIN_MS = 200
@@ -34,7 +46,7 @@ FLAPS = 3
 FLAP_WINDOW_MS = 300_000
 """A member that was lost so often within this time is flapping."""
 
-assert PING_AFTER_MS < SUSPECT_AFTER_MS < OFFLINE_AFTER_MS
+assert PING_AFTER_MS < SUSPECT_AFTER_MS < PRESSED_OFFLINE_AFTER_MS < OFFLINE_AFTER_MS
 assert LOST_SUSPECT_AFTER_MS < LOST_OFFLINE_AFTER_MS
 
 
@@ -53,6 +65,9 @@ class _Watch:
     opinion: Opinion
     link_lost_ms: int | None = None
     pinged_ms: int = -(10**9)
+    vain: int = 0
+    """How many pings it was sent in its present silence."""
+    vain_since_ms: int = 0
     losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAPS))
 
 
@@ -78,6 +93,9 @@ class Liveness:
         """Those whose connection was lost: `link_lost_ms` of their watches is set."""
         self._ticked_ms = now_ms
         self._alone = False
+        self._pressing = False
+        self._direct_ms = now_ms
+        """When any member itself was last heard."""
 
     def watch(self, names: Iterable[str], now_ms: int) -> None:
         """Follow exactly these members; a new one starts as offline until it is heard."""
@@ -100,7 +118,9 @@ class Liveness:
             return False
         watch.heard_ms = max(watch.heard_ms, now_ms - age_ms)
         if direct:
-            watch.direct_ms = now_ms
+            watch.direct_ms = self._direct_ms = now_ms
+        if age_ms < PING_AFTER_MS:
+            watch.vain = 0
         if watch.opinion is not Opinion.ONLINE and self._due(watch, now_ms) is Opinion.ONLINE:
             self.refuted += watch.opinion is Opinion.SUSPECT
             watch.opinion = Opinion.ONLINE
@@ -109,8 +129,8 @@ class Liveness:
 
     @property
     def uneasy(self) -> bool:
-        """Whether a verdict is due soon: a connection was lost whose member is not offline yet."""
-        return any(self._watched[name].opinion is not Opinion.OFFLINE for name in self._lost)
+        """Whether a verdict is due soon: a member is pressed, or a connection was lost whose member is not offline yet."""
+        return self._pressing or (bool(self._lost) and any(self._watched[name].opinion is not Opinion.OFFLINE for name in self._lost))
 
     def flapping(self, name: str, now_ms: int) -> bool:
         """Whether the member was lost again and again lately."""
@@ -142,8 +162,10 @@ class Liveness:
             self._forgive(gap, now_ms)
         ping, probe, changed = [], [], []
         present = silent_ones = 0
+        pressed = self._pressed(now_ms)
+        self._pressing = bool(pressed)
         for name, watch in self._watched.items():
-            due = self._due(watch, now_ms)
+            due = Opinion.OFFLINE if name in pressed and self._given_up(watch, now_ms) else self._due(watch, now_ms)
             if due is not watch.opinion and not (watch.opinion is Opinion.OFFLINE and due is Opinion.SUSPECT):
                 if watch.opinion is Opinion.ONLINE:
                     watch.losses.append(now_ms)
@@ -155,14 +177,36 @@ class Liveness:
             if watch.opinion is not Opinion.OFFLINE:
                 present += 1
                 silent_ones += silent >= PING_AFTER_MS
-            asked = now_ms - watch.pinged_ms
-            due_ping = silent >= PING_AFTER_MS + self.slack_ms and asked >= PING_EVERY_MS
+            asked, every = now_ms - watch.pinged_ms, PRESS_EVERY_MS if name in pressed else PING_EVERY_MS
+            due_ping = silent >= PING_AFTER_MS + self.slack_ms and (not watch.vain or asked >= every)
             quiet = now_ms - watch.direct_ms >= QUIET_AFTER_MS and asked >= QUIET_EVERY_MS
             if (due_ping or quiet) and watch.link_lost_ms is None:
                 watch.pinged_ms = now_ms
                 ping.append(name)
+                if not watch.vain:
+                    watch.vain_since_ms = now_ms
+                watch.vain += due_ping
+                if name in pressed and watch.vain == PRESS_PROBE_AT and name not in probe:
+                    probe.append(name)
         self._alone = present >= ALONE and silent_ones == present
         return Questions(tuple(ping), tuple(probe), tuple(changed))
+
+    def _pressed(self, now_ms: int) -> list[str]:
+        """The members whose answer is overdue, if they are few. Where beats are rarer, most have no connection to be pinged through."""
+        if self._alone or self.slack_ms:
+            return []
+        late = [
+            name
+            for name, watch in self._watched.items()
+            if watch.vain and now_ms - watch.vain_since_ms >= PRESS_AFTER_MS
+            if watch.opinion is not Opinion.OFFLINE and watch.link_lost_ms is None
+        ]
+        return late if len(late) <= PRESS_MOST else []
+
+    def _given_up(self, watch: _Watch, now_ms: int) -> bool:
+        """Whether a pressed member had its time and its pings, and this node could have heard an answer."""
+        hears = self._direct_ms >= watch.vain_since_ms + PRESS_AFTER_MS
+        return hears and watch.vain >= PRESS_PINGS and now_ms - watch.heard_ms >= PRESSED_OFFLINE_AFTER_MS
 
     def _forgive(self, gap: int, now_ms: int) -> None:
         """This process did not run for so long: nobody else is to blame for that silence."""
@@ -171,12 +215,13 @@ class Liveness:
                 continue  # only word of it brings it back
             # What was heard between waking up and this tick is evidence already: nothing lies in the future.
             watch.heard_ms = min(now_ms, watch.heard_ms + gap)
+            watch.vain = 0
             if watch.link_lost_ms is not None:
                 watch.link_lost_ms = min(now_ms, watch.link_lost_ms + gap)
 
     def _due(self, watch: _Watch, now_ms: int) -> Opinion:
         silent = now_ms - watch.heard_ms
-        patience = 2 if self._alone else 1
+        patience = 2 if self._alone and watch.opinion is not Opinion.OFFLINE else 1
         if silent >= patience * (OFFLINE_AFTER_MS + 4 * self.slack_ms):
             return Opinion.OFFLINE
         if watch.link_lost_ms is not None and watch.heard_ms <= watch.link_lost_ms + LOST_MARGIN_MS:

@@ -198,6 +198,7 @@ class Vitals:
             while len(self._asked) > _QUESTIONS:
                 del self._asked[next(iter(self._asked))]
             state.send(chosen, Probe(name))
+            state.send(chosen[:1], Ping(next(state.nonces)))  # a probe in vain has no answer: this shows that one would be heard
         if questions.changed:
             self.touch(questions.changed, now_ms)
 

@@ -267,7 +267,7 @@ def test_a_stopped_node_reads_unknown_then_offline_and_comes_back() -> None:
     story.stop("n8")
     unknown = story.until(lambda: not any(story.sees(f"n{n}", "n8") is Reporter.FRESH for n in range(1, 8)), 10, "its cells are unknown")
     offline = story.until(lambda: all(story.sees(f"n{n}", "n8") is Reporter.OFFLINE for n in range(1, 8)), 20, "it is offline")
-    assert unknown <= 4 and unknown + offline <= 10
+    assert unknown + offline <= 4
     story.go_on("n8")
     story.agree()
 

@@ -10,6 +10,7 @@ from gossip.mesh.liveness import (
     OFFLINE_AFTER_MS,
     PAUSE_MS,
     PING_AFTER_MS,
+    PRESS_MOST,
     QUIET_AFTER_MS,
     QUIET_EVERY_MS,
     SUSPECT_AFTER_MS,
@@ -20,6 +21,8 @@ from gossip.mesh.liveness import (
 TICK = 250
 SUSPECT_TICK = -(-SUSPECT_AFTER_MS // TICK) * TICK
 """The first tick at which so long a silence is seen."""
+GIVEN_UP_TICK = 4_250
+"""The tick after the eighth ping: these ticks are never hurried."""
 
 
 class Watcher:
@@ -93,8 +96,8 @@ def test_watching_keeps_the_ones_that_stay(watcher: Watcher) -> None:
         (0, Opinion.ONLINE),
         (SUSPECT_TICK - TICK, Opinion.ONLINE),
         (SUSPECT_TICK, Opinion.SUSPECT),
-        (OFFLINE_AFTER_MS - TICK, Opinion.SUSPECT),
-        (OFFLINE_AFTER_MS, Opinion.OFFLINE),
+        (GIVEN_UP_TICK - TICK, Opinion.SUSPECT),
+        (GIVEN_UP_TICK, Opinion.OFFLINE),
         (10 * OFFLINE_AFTER_MS, Opinion.OFFLINE),
     ],
 )
@@ -118,16 +121,39 @@ def test_a_member_that_others_hear_is_pinged_until_it_is_heard_itself(watcher: W
     assert {name for at, name in watcher.pings if at > due[-1] and at < due[-1] + PING_AFTER_MS} == set()
 
 
-def test_silence_leads_to_pings_then_to_one_probe_then_to_two_changes(watcher: Watcher) -> None:
+def test_silence_leads_to_pings_then_to_probes_then_to_two_changes(watcher: Watcher) -> None:
     start = watcher.now
     watcher.run(12_000, "b")
-    assert [t - start for t, name in watcher.pings][:3] == [PING_AFTER_MS, PING_AFTER_MS + 1_000, PING_AFTER_MS + 2_000]
+    assert [t - start for t, name in watcher.pings][:3] == [PING_AFTER_MS, PING_AFTER_MS + 500, PING_AFTER_MS + 750]
     assert {name for _, name in watcher.pings} == {"a"}
-    assert watcher.probes == [(start + SUSPECT_TICK, "a")]
+    assert watcher.probes == [(start + PING_AFTER_MS + 750, "a"), (start + SUSPECT_TICK, "a")]
     assert watcher.changes == [
         (start + SUSPECT_TICK, "a", Opinion.SUSPECT),
-        (start + OFFLINE_AFTER_MS, "a", Opinion.OFFLINE),
+        (start + GIVEN_UP_TICK, "a", Opinion.OFFLINE),
     ]
+    assert not watcher.liveness.uneasy and watcher.pings[-1][0] - watcher.pings[-2][0] == 1_000
+
+
+def test_an_observer_that_hears_nobody_gives_nobody_up_early(watcher: Watcher) -> None:
+    watcher.run(OFFLINE_AFTER_MS - TICK)
+    assert watcher.opinion("a") is watcher.opinion("b") is Opinion.SUSPECT
+
+
+def test_many_that_are_late_at_once_are_not_pressed() -> None:
+    late = [f"n{n}" for n in range(PRESS_MOST + 1)]
+    watcher = Watcher("b", *late)
+    watcher.run(TICK, "b", *late)
+    watcher.run(OFFLINE_AFTER_MS - TICK, "b")
+    assert {watcher.opinion(name) for name in late} == {Opinion.SUSPECT}
+    assert len(watcher.pings) == 5 * len(late)
+
+
+def test_the_patience_of_an_observer_that_is_alone_brings_nobody_back() -> None:
+    watcher = Watcher(*"abcd")
+    watcher.run(TICK, *"abcd")
+    watcher.run(SUSPECT_TICK, *"bcd")
+    watcher.run(OFFLINE_AFTER_MS)
+    assert [opinion for _, name, opinion in watcher.changes if name == "a"] == [Opinion.SUSPECT, Opinion.OFFLINE]
 
 
 @pytest.mark.parametrize(

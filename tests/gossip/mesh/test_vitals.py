@@ -230,10 +230,10 @@ def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: M
         pinged += [(p.now, who) for who, _ in p.sent(Ping)]
         p.state.effects = effects
         probed += p.sent(Probe)
-    assert pinged and {who for _, who in pinged} == {("n2",)}
-    assert pinged[0][0] - began == PING_AFTER_MS
-    ((helpers, probe),) = probed
-    assert probe == Probe("n2") and len(set(helpers)) == PROBES and "n2" not in helpers
+    assert pinged[0] == (began + PING_AFTER_MS, ("n2",)) and len(probed) == 2
+    for helpers, probe in probed:
+        assert probe == Probe("n2") and len(set(helpers)) == PROBES and "n2" not in helpers
+    assert [who for _, who in pinged if who != ("n2",)] == [helpers[:1] for helpers, _ in probed]
 
 
 def test_a_probe_goes_to_the_member_and_its_answer_back_to_the_asker(parts: Make) -> None:
