@@ -1,4 +1,4 @@
-"""Writes other nodes' health to the file, at most once a second: it is shown before it is written."""
+"""Writes other nodes' health to the file, now and then: it is shown before it is written, and read back as "last known" only."""
 
 import asyncio
 import time
@@ -12,6 +12,8 @@ from store.errors import PathmeshError
 from store.health.streams import encode_stream
 
 EVERY_SECONDS = 1.0
+RAREST_SECONDS = 16.0
+"""While health keeps changing, each rest is twice the one before, up to this."""
 
 log = structlog.get_logger("health-keeper")
 
@@ -34,12 +36,14 @@ class HealthKeeper:
 
     async def run(self) -> None:
         """Write until cancelled, and what is left then. A failed write is logged and tried again with the next change."""
+        rest = EVERY_SECONDS
         try:
             while True:
                 await self._wake.wait()
                 self._wake.clear()
                 await self._write()
-                await asyncio.sleep(EVERY_SECONDS)
+                await asyncio.sleep(rest)
+                rest = min(2 * rest, RAREST_SECONDS) if self._wake.is_set() else EVERY_SECONDS
         finally:
             if self._dirty:
                 await self._write()

@@ -110,6 +110,7 @@ def not_seen(cell: Cell, reason: str) -> Cell:
 
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 _body = msgspec.msgpack.Decoder(tuple[dict[str, Any], dict[str, Any]])
+_ZLIB_FRAME_BYTES = 6
 _PLAIN = b"\x92"
 """What a body begins with that is not compressed: a msgpack array of two. A zlib stream never does (RFC 1950, section 2.2: CM is 8)."""
 
@@ -117,7 +118,7 @@ _PLAIN = b"\x92"
 class PackedCell(msgspec.Struct, frozen=True, gc=False):
     """A cell of another node: as it is read, with its detail and measures in a few hundred bytes instead of several thousand.
 
-    A node holds the cells of all others and shows few of them at a time. Equal cells are equal without being decoded: `body` is canonical.
+    A node holds the cells of all others and shows few of them at a time. Equal cells, packed alike, are equal without being decoded.
     What rows are made from (state and reasons) is not in it, and names that every node repeats are kept once.
     """
 
@@ -127,7 +128,7 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
     reasons: tuple[Code, ...]
     observed_at: float
     body: bytes
-    """Detail and measures as one msgpack array, compressed if that is shorter; empty if both are."""
+    """Detail and measures as one msgpack array, perhaps compressed; empty if both are."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -162,10 +163,23 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
 
 def pack(cell: Cell) -> PackedCell:
     """The small form of a cell that came as a message or from the disk. The order of a dict's items is not kept."""
-    body = b""
-    if cell.detail or cell.measures:
-        body = _canonical.encode((cell.detail, cell.measures))
-        body = min(body, zlib.compress(body, 1), key=len)
+    return packed_as(cell, squeezed(canonical_body(cell)))
+
+
+def canonical_body(cell: Cell) -> bytes:
+    """Detail and measures as one msgpack array, with sorted keys."""
+    return _canonical.encode((cell.detail, cell.measures))
+
+
+def squeezed(body: bytes) -> bytes:
+    """A `canonical_body`, compressed if that is shorter."""
+    return min(body, zlib.compress(body, 1), key=len) if len(body) > _ZLIB_FRAME_BYTES else body
+
+
+def packed_as(cell: Cell, body: bytes) -> PackedCell:
+    """The small form of a cell with this `canonical_body`, `squeezed` or not."""
+    if not cell.detail and not cell.measures:
+        body = b""
     reasons = tuple(Code(sys.intern(reason)) for reason in cell.reasons)
     return PackedCell(sys.intern(cell.kind), sys.intern(cell.id), sys.intern(cell.state), reasons, float(cell.observed_at), body)
 

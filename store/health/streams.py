@@ -19,21 +19,22 @@ import hashlib
 from collections.abc import Callable, Iterable, Mapping
 from enum import Enum, IntEnum
 from math import isfinite
-from typing import Annotated, NamedTuple
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
 from store.errors import one_line
-from store.health.cells import Cell, CellView, content_hash, pack
+from store.health.cells import Cell, CellView, canonical_body, content_hash, packed_as, squeezed
 from store.limits import limit
 
 ABSENT = "absent"
 UNKNOWN_AGE_MS = 2**40
 """The age of a beat that came from the disk: nobody knows how long it lay there. It adds up with real time and is always stale."""
-"""The reason that a cell carries of which something was left out, because it or its stream was too large."""
 DETAIL_DEPTH = 12
+SMALL_STREAM_BYTES = 16 * 1024
+"""Cells of a map up to this size are held without compression, which would save little and is paid for at every change and reading."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
 
 
@@ -108,19 +109,34 @@ class Merge(Enum):
 
 def is_plain(cell: Cell) -> bool:
     """Whether the cell holds plain JSON values only, at a sane depth, so that nothing that reads it can fail on it."""
-    return isfinite(cell.observed_at) and _plain(cell.detail, DETAIL_DEPTH) and _plain(cell.measures, DETAIL_DEPTH)
+    return isfinite(cell.observed_at) and _plain([cell.detail, cell.measures])
 
 
-def _plain(value: object, depth: int) -> bool:
-    if value is None or isinstance(value, str | int):
-        return True
-    if isinstance(value, float):
-        return isfinite(value)
-    if depth == 0:
+_LEAVES = frozenset({str, int, bool, type(None)})
+
+
+def _plain(values: list[Any]) -> bool:
+    """Level by level, without a call for each value: every message of health comes through here."""
+    keys: list[Any] = []
+    depth = DETAIL_DEPTH
+    while values:
+        inner: list[Any] = []
+        for value in values:
+            if type(value) in _LEAVES:
+                continue
+            if depth and isinstance(value, dict):
+                keys += value
+                inner += value.values()
+            elif depth and isinstance(value, (list, tuple)):
+                inner += value
+            elif not (isfinite(value) if isinstance(value, float) else isinstance(value, (str, int))):
+                return False
+        values, depth = inner, depth - 1
+    try:
+        "".join(keys)  # the quickest test that all are text
+    except TypeError:
         return False
-    if isinstance(value, dict):
-        return all(isinstance(key, str) and _plain(item, depth - 1) for key, item in value.items())
-    return isinstance(value, list | tuple) and all(_plain(item, depth - 1) for item in value)
+    return True
 
 
 def head_body(node: str, head: Head, map_hash: bytes, size: int) -> bytes:
@@ -140,8 +156,14 @@ _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 def mark(entry: CellEntry) -> Mark:
     """The mark of an entry, over all that it holds. What a later version adds to cells is left out: an older one would not know it."""
+    return _mark(entry, canonical_body(entry.cell))
+
+
+def _mark(entry: CellEntry, both: bytes) -> Mark:
+    """The text is one array of eight. `both` is an array of its sixth and seventh; such short ones have a head of one byte."""
     c = entry.cell
-    body = _canonical.encode((entry.seq, c.kind, c.id, c.state, c.reasons, c.detail, c.measures, float(c.observed_at)))
+    first = _canonical.encode((entry.seq, c.kind, c.id, c.state, c.reasons))
+    body = b"".join((b"\x98", first[1:], both[1:], _canonical.encode(float(c.observed_at))))
     return Mark(hashlib.sha256(body).digest(), len(body))
 
 
@@ -163,9 +185,10 @@ def hold_own(entry: CellEntry) -> Held:
     return Held(entry.seq, entry.cell, *mark(entry))
 
 
-def hold_foreign(entry: CellEntry) -> Held:
+def hold_foreign(entry: CellEntry, *, compressed: bool = True) -> Held:
     """An entry of another node's."""
-    return Held(entry.seq, pack(entry.cell), *mark(entry))
+    body = canonical_body(entry.cell)
+    return Held(entry.seq, packed_as(entry.cell, squeezed(body) if compressed else body), *_mark(entry, body))
 
 
 def map_hash(marks: Iterable[Mark | Held]) -> bytes:
@@ -248,13 +271,13 @@ class HealthStream:
             key = entry.cell.key
             old = entries.get(key)
             if old is None or old.seq < entry.seq:
-                held = hold_foreign(entry)
+                held = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
                 entries[held.cell.key] = held  # its key is made of the names that are kept once
         if map_hash(entries.values()) != delta.map_hash or sum(e.size for e in entries.values()) != delta.size:
             return Merge.MISMATCH
         if len(entries) > limit("stream_cells"):
             return Merge.OVERSIZED
-        self.hold(entries)
+        self.entries, self.map_hash, self.size = entries, delta.map_hash, delta.size
         self.head, self.signature = delta.head, delta.signature
         self._age_ms, self._heard_ms, self.fresh = delta.age_ms, now_ms, delta.age_ms < UNKNOWN_AGE_MS
         return Merge.TAKEN
@@ -388,7 +411,9 @@ def decode_stream(blob: bytes, now_ms: int) -> HealthStream:
     except msgspec.MsgspecError as fault:
         raise ValueError(f"a damaged health row: {one_line(fault)}") from None
     stream = HealthStream(row.node, row.head, UNKNOWN_AGE_MS, now_ms)
-    stream.hold({held.cell.key: held for held in map(hold_foreign, row.entries)})
+    compressed = len(blob) > 4 * SMALL_STREAM_BYTES or sum(mark(entry).size for entry in row.entries) > SMALL_STREAM_BYTES
+    entries = (hold_foreign(entry, compressed=compressed) for entry in row.entries)
+    stream.hold({held.cell.key: held for held in entries})
     stream.signature = row.signature
     stream.fresh = False
     if stream.map_hash != row.map_hash:

@@ -1,6 +1,7 @@
 """Other nodes' health on its way to the disk."""
 
 import asyncio
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -101,3 +102,24 @@ async def test_a_clean_stop_writes_what_came_last(memory_cluster: Any, eventuall
     keeper.news(Publish(health=frozenset({"n2", "n9"})))
     await stopped(task)
     assert [(set(rows), gone) for rows, gone in disk.writes] == [({"n2"}, set()), ({"n2"}, {"n9"})]
+
+
+async def test_health_that_keeps_changing_is_written_ever_less_often(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    keeper = HealthKeeper(Disk(), memory_cluster("n1", "n2")["n1"].engine)  # type: ignore[arg-type]
+    change = Publish(health=frozenset({"n2"}))
+    rests: list[float] = []
+
+    async def rest(seconds: float) -> None:
+        rests.append(seconds)
+        if len(rests) < 6:
+            keeper.news(change)
+        elif len(rests) == 6:
+            asyncio.get_running_loop().call_soon(keeper.news, change)  # after a rest without any
+        else:
+            raise asyncio.CancelledError
+
+    monkeypatch.setattr(health_keeper, "asyncio", SimpleNamespace(sleep=rest))
+    keeper.news(change)
+    with pytest.raises(asyncio.CancelledError):
+        await keeper.run()
+    assert rests == [1, 2, 4, 8, 16, 16, 1]

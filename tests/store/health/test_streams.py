@@ -1,5 +1,7 @@
 """Health streams: merging, ages, and what is refused."""
 
+import hashlib
+import math
 from dataclasses import dataclass
 from typing import Any
 
@@ -13,6 +15,7 @@ from store.health.cells import Cell, PackedCell
 from store.health.streams import (
     ABSENT,
     DETAIL_DEPTH,
+    SMALL_STREAM_BYTES,
     UNKNOWN_AGE_MS,
     CellEntry,
     Cut,
@@ -34,8 +37,6 @@ HOLDERS = 3
 
 
 def sign(body: bytes) -> bytes:
-    import hashlib
-
     return hashlib.sha512(b"n1" + body).digest()
 
 
@@ -506,3 +507,37 @@ def test_cells_that_are_gone_do_not_pile_up() -> None:
     assert held.merge(source.stream.delta(held.head.content, 2), 2, verify) is Merge.MISMATCH
     assert held.merge(source.stream.delta(None, 2), 2, verify) is Merge.TAKEN
     assert shown(held) == shown(source.stream)
+
+
+def plain_by_definition(value: object) -> bool:
+    if isinstance(value, dict):
+        return all(isinstance(key, str) and plain_by_definition(item) for key, item in value.items())
+    if isinstance(value, list):
+        return all(map(plain_by_definition, value))
+    return math.isfinite(value) if isinstance(value, float) else not isinstance(value, bytes)
+
+
+ANYTHING = st.recursive(
+    st.sampled_from([None, True, 7, 0.5, "text", b"bytes", math.inf]),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from(["b", "a", "c", 1]), inner, max_size=3),
+    max_leaves=6,
+)
+
+
+@given(ANYTHING, ANYTHING)
+def test_plainness_and_marks_are_what_the_protocol_says(one: Any, other: Any) -> None:
+    made = cell("m1", detail={"z": one, "a": 1}, measures={"x": other}, observed_at=3)
+    assert is_plain(made) is plain_by_definition([one, other])
+    if is_plain(made):
+        text = msgspec.msgpack.encode((300, made.kind, "m1", "healthy", (), made.detail, made.measures, 3.0), order="deterministic")
+        assert mark(CellEntry(300, made)) == (hashlib.sha256(text).digest(), len(text))
+
+
+@pytest.mark.parametrize(("size", "compressed"), [(1_000, False), (SMALL_STREAM_BYTES, True)])
+def test_only_large_maps_are_held_compressed(size: int, compressed: bool) -> None:
+    source, made = own(), cell("m1", detail={"x": "a" * size})
+    source.report([made], 0)
+    stream, _ = new_stream(source.stream.delta(None, 0), 0, verify)
+    assert stream is not None and decode_stream(encode_stream(stream), 0).entries == stream.entries
+    (held,) = stream.cells()
+    assert isinstance(held, PackedCell) and held.whole() == made and (len(held.body) < size) is compressed
