@@ -20,8 +20,10 @@ import zmq
 from gossip.wire.sockets import CONNECTION_EVENTS, GUARD_INTERVAL_SECONDS, Monitor, borrowed, shut_connection, traffic, traffic_of
 from store.limits import limit
 
-QUIET_BYTES = 4096
+QUIET_BYTES = 16 * 1024
 """A connection with more unread than this is looked at again and again, any other only when the kernel tells that something came."""
+PROMPT_LOOKS = 4
+"""So many arrivals in one interval are looked at at once: that costs less than waking up for them later."""
 SWEEP_SECONDS = 5.0
 """All are looked at so often: the kernel may not tell of one whose send buffer is full, of answers to ZMTP PINGs."""
 SPARE_TURNS = 256
@@ -84,7 +86,8 @@ class MeshGuard:
         self._numbers = itertools.count()
         self._turn = 0
         self._due: set[int] = set()
-        self._next_look = 0.0
+        self._interval_end = 0.0
+        self._looks = 0
         self._timer: asyncio.TimerHandle | None = None
         self._sweeper = self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._arrivals = select.epoll()
@@ -209,7 +212,10 @@ class MeshGuard:
     # -- what is unread -----------------------------------------------------------------------------------------------
 
     def _on_arrival(self) -> None:
-        if self._loop.time() < self._next_look:
+        if (now := self._loop.time()) >= self._interval_end:
+            self._interval_end, self._looks = now + GUARD_INTERVAL_SECONDS, 0
+        self._looks += 1
+        if self._looks > PROMPT_LOOKS:
             self._look_later()
         else:
             self._look()
@@ -230,7 +236,6 @@ class MeshGuard:
         self._look()
 
     def _look(self) -> None:
-        self._next_look = self._loop.time() + GUARD_INTERVAL_SECONDS
         due, self._due = self._due, set()
         due.update(dict(self._arrivals.poll(0, len(self._open) + 1)))
         for descriptor in due:

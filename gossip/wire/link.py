@@ -46,6 +46,8 @@ _LINK_EVENTS = (
     | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
 )
 _FRAME_BYTES = limit("frame_bytes")
+# Plain numbers: enums are combined in Python, at each send.
+_FIRST, _LAST = int(zmq.NOBLOCK | zmq.SNDMORE), int(zmq.NOBLOCK)
 
 
 def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
@@ -102,15 +104,15 @@ class Link:
         if dealer is None:
             return False
         try:
-            dealer.send(header, zmq.NOBLOCK | zmq.SNDMORE)
-            dealer.send(body, zmq.NOBLOCK)
+            dealer.send(header, _FIRST)
+            dealer.send(body, _LAST)
         except zmq.Again:
             # libzmq looks at most once a millisecond whether room was made or the connection attached; asking for EVENTS looks now.
             if not int(dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT:
                 return False
             try:
-                dealer.send(header, zmq.NOBLOCK | zmq.SNDMORE)
-                dealer.send(body, zmq.NOBLOCK)
+                dealer.send(header, _FIRST)
+                dealer.send(body, _LAST)
             except zmq.Again:
                 return False
         return True

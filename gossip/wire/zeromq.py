@@ -20,6 +20,7 @@ from gossip.wire.transport import Frames, MessageReceived, Sink
 from store.limits import limit
 
 RECEIVE_SECONDS = limit("receive_ms") / 1000
+_READABLE = int(zmq.POLLIN)
 SPARE_CONNECTIONS = 256
 """Inbound connections beyond two a peer (an old one may linger while its successor connects): joiners, strangers, port scans."""
 
@@ -179,11 +180,13 @@ class ZeroMQTransport:
         while time.monotonic() < end:
             if self._closed:
                 return False
+            if not int(self._listener.get(zmq.EVENTS)) & _READABLE:  # asking costs less than zmq.Again does
+                self._guard.drained()
+                return False
             try:
                 header = receive(zmq.NOBLOCK, False, False)
             except zmq.Again:
-                self._guard.drained()
-                return False
+                continue
             connection = self._guard.source(header)
             key = connection.key
             if not header.more:
