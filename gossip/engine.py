@@ -133,7 +133,7 @@ class Engine:
         self._waited_ms, self._waited_until = 0, now_ms
         """How long what comes until then may have waited for this process, which did not run."""
         self._snapshot_within_ms = snapshot_within_ms
-        self._was = Continuity.UNPROVEN
+        self._was_cloned = False
         self._was_behind = False
         self._was_accused = False
 
@@ -288,7 +288,7 @@ class Engine:
     @property
     def tick_ms(self) -> int:
         """How soon the next `Tick` is wanted."""
-        if (self._pulse.waits and self._pulse.speaks) or self._pull.hurried or self.liveness.uneasy:
+        if (self._pulse.waits and self._pulse.speaks) or self._pull.hurried or self._vitals.hurried:
             return HURRIED_TICK_MS
         return SPREAD_MS if self._vitals.spreading else TICK_MS
 
@@ -332,7 +332,7 @@ class Engine:
             case CommitFailed():
                 self._commits.failed(event)
                 self._upkeep.advance()
-            case Rebased():
+            case Rebased() if self._upkeep.busy:  # a run that is repeated from an image in mid-life collects at other times
                 self._rebased(now_ms)
             case RebaseFailed():
                 self._upkeep.failed()
@@ -580,22 +580,23 @@ class Engine:
                 peer.vouched = False
             self._authoring.doubt()
         self._ticked_ms = now_ms
-        continuity = self.continuity
-        if continuity is Continuity.CLONED and self._was is not Continuity.CLONED:
+        cloned = self.mesh.cloned
+        if cloned and not self._was_cloned:
             self._state.alarm(CLONED, "another process runs with this node's keys, and the others listen to that one: this one is passive")
-        self._was = continuity
+        self._was_cloned = cloned
         accusers = self.mesh.accusers
         if accusers and not self._was_accused:
             self._state.alarm(CLONE, f"{accusers[0]} says that it listens to another process with this node's keys, not to this one")
         self._was_accused = bool(accusers)
         self._pulse.tick(now_ms)
+        observed = self._snapshot_within_ms is None or now_ms - self._pulse.observed_ms <= self._snapshot_within_ms
+        self._vitals.tick(now_ms, beats=observed and self._pulse.speaks)  # before the pull, which then shows the new beat
         if now_ms >= self._pull_due:
             self._pull_due = now_ms + int(self._pull_ms * self._state.random.uniform(0.9, 1.1))
             chosen = self._rotation.next(peer.key for peer in self.mesh.open)
             if chosen is not None:
                 self._pulls += 1
-                at_once = self._pulls % SURE_PULLS == 0
-                self._pull.ask(self.peers[chosen], now_ms, full=chosen in self._pull.lacking, at_once=at_once)
+                self._pull.pull(self.peers[chosen], now_ms, at_once=self._pulls % SURE_PULLS == 0)
             if self._intake.waiting and not self._intake.in_flight:
                 self._next_transaction()
         self._pull.ask_on(now_ms)
@@ -606,11 +607,9 @@ class Engine:
             self._purge_due = now_ms + PURGE_MS
             self._intake.purge()
         self._upkeep.tick(now_ms)
-        observed = self._snapshot_within_ms is None or now_ms - self._pulse.observed_ms <= self._snapshot_within_ms
-        self._vitals.tick(now_ms, beats=observed and self._pulse.speaks)
         self.mesh.tick(now_ms)
         self._farewell.tick(now_ms)
         self._moves.tick(now_ms)
         for peer in self.peers.values():
-            if peer.up:
+            if peer.up and (peer.owes_hello or peer.owes_digest):
                 self._flush(peer, now_ms)

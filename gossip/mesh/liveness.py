@@ -68,6 +68,8 @@ class _Watch:
     vain: int = 0
     """How many pings it was sent in its present silence."""
     vain_since_ms: int = 0
+    doubted_ms: int = -(10**12)
+    """Since when it did not answer, as it was last pressed. Older evidence puts the verdict off, and clears no suspicion."""
     losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAPS))
 
 
@@ -165,6 +167,8 @@ class Liveness:
         pressed = self._pressed(now_ms)
         self._pressing = bool(pressed)
         for name, watch in self._watched.items():
+            if name in pressed:
+                watch.doubted_ms = watch.vain_since_ms
             due = Opinion.OFFLINE if name in pressed and self._given_up(watch, now_ms) else self._due(watch, now_ms)
             if due is not watch.opinion and not (watch.opinion is Opinion.OFFLINE and due is Opinion.SUSPECT):
                 if watch.opinion is Opinion.ONLINE:
@@ -188,12 +192,15 @@ class Liveness:
                 watch.vain += due_ping
                 if name in pressed and watch.vain == PRESS_PROBE_AT and name not in probe:
                     probe.append(name)
+            elif due_ping and watch.opinion is Opinion.ONLINE and asked >= PING_EVERY_MS:
+                watch.pinged_ms = now_ms
+                probe.append(name)  # there is no connection to ping through
         self._alone = present >= ALONE and silent_ones == present
         return Questions(tuple(ping), tuple(probe), tuple(changed))
 
     def _pressed(self, now_ms: int) -> list[str]:
         """The members whose answer is overdue, if they are few. Where beats are rarer, most have no connection to be pinged through."""
-        if self._alone or self.slack_ms:
+        if self._alone or self.slack_ms or len(self._watched) == 1:
             return []
         late = [
             name
@@ -230,4 +237,6 @@ class Liveness:
                 return Opinion.OFFLINE
             if lost >= LOST_SUSPECT_AFTER_MS:
                 return Opinion.SUSPECT
+        if watch.opinion is not Opinion.ONLINE and watch.heard_ms < watch.doubted_ms:
+            return watch.opinion
         return Opinion.SUSPECT if silent >= patience * (SUSPECT_AFTER_MS + 2 * self.slack_ms) else Opinion.ONLINE

@@ -14,6 +14,8 @@ from store.limits import limit
 from store.replica.members import MemberState
 
 BEAT_MS = 1_000
+NEXT_CHANGE_MS = 200
+"""How long the beat after a change waits for the next change, which would make it needless."""
 LARGE_BEAT_MS = 4_000
 HUGE_BEAT_MS = 5_000
 HUGE = 256
@@ -25,8 +27,10 @@ STALE_MS = 15_000
 PROBES = 3
 SCAN_MS = 1_000
 JUDGE_MS = 450
-"""How often all members are judged. Below the time between two ticks: each of those does it, unless they are hurried."""
+"""How often all members are judged, if they are many. Below the time between two ticks: each does it, unless they are hurried."""
 ANSWER_WITHIN_MS = 5_000
+PROBE_WAIT_MS = 250
+"""Who probes in vain for so long tells when it last heard the member: its silence may be much shorter than the asker thinks."""
 _QUESTIONS = 256
 
 
@@ -38,6 +42,8 @@ class Vitals:
         self._state = state
         self._mesh = mesh
         self._probing: dict[int, tuple[str, str]] = {}
+        self._awaited: dict[int, int] = {}
+        """Until when the asker of each of those is told nothing."""
         self._asked: dict[tuple[str, str], int] = {}
         """When which peer was asked after which member."""
         self._standing: dict[str, Reporter] = {}
@@ -59,6 +65,11 @@ class Vitals:
     def spreading(self) -> bool:
         """Whether beats wait to be handed on."""
         return bool(self._fresh)
+
+    @property
+    def hurried(self) -> bool:
+        """Whether a verdict, or the answer to a probe, is due soon."""
+        return bool(self._awaited) or self.liveness.uneasy
 
     def follow(self, now_ms: int) -> None:
         """The members have changed."""
@@ -120,7 +131,8 @@ class Vitals:
             if result is Merge.BEAT:
                 state.clocks.tagged(state.replica.registry.by_name[node].actor, beat.clock_tag)
                 self.liveness.heard(node, now_ms, beat.age_ms)
-                self.touch((node,), now_ms)
+                if self._standing.get(node) is not Reporter.FRESH or beat.age_ms > STALE_MS:
+                    self.touch((node,), now_ms)
                 self.hand_on(node, peer.key)
             elif result is Merge.GAP:
                 lacking.append(node)
@@ -142,10 +154,13 @@ class Vitals:
     def pong(self, peer: Peer, pong: Pong, now_ms: int) -> None:
         asked = self._probing.pop(pong.nonce, None)
         if asked is not None:
-            asker, target = asked
-            age = self.liveness.direct_age_ms(target, now_ms)
-            if age is not None:
-                self._state.send((asker,), Alive(target, age))
+            self._awaited.pop(pong.nonce, None)
+            self._tell_age(*asked, now_ms)
+
+    def _tell_age(self, asker: str, target: str, now_ms: int) -> None:
+        age = self.liveness.direct_age_ms(target, now_ms)
+        if age is not None:
+            self._state.send((asker,), Alive(target, age))
 
     def probe(self, peer: Peer, probe: Probe, now_ms: int) -> None:
         target = self._mesh.by_name.get(probe.target)
@@ -153,17 +168,25 @@ class Vitals:
             return
         nonce = next(self._state.nonces)
         self._probing[nonce] = (peer.key, probe.target)
-        while len(self._probing) > _QUESTIONS:
-            del self._probing[next(iter(self._probing))]
+        self._awaited[nonce] = now_ms + PROBE_WAIT_MS
+        if len(self._probing) > _QUESTIONS:
+            del self._probing[oldest := next(iter(self._probing))]
+            self._awaited.pop(oldest, None)
         self._state.send((target.key,), Ping(nonce))
 
     def alive(self, peer: Peer, alive: Alive, now_ms: int) -> None:
-        """Take the word of a third member, if it was asked for it lately; once."""
-        asked_ms = self._asked.pop((peer.key, alive.target), None)
+        """Take the word of a third member, if it was asked for it lately. Word of an answer ends the question."""
+        question = (peer.key, alive.target)
+        asked_ms = self._asked.pop(question, None) if alive.age_ms < PROBE_WAIT_MS else self._asked.get(question)
         if asked_ms is not None and now_ms - asked_ms <= ANSWER_WITHIN_MS:
             self.heard(alive.target, now_ms, alive.age_ms)
 
     # -- time ---------------------------------------------------------------------------------------------------------
+
+    def pushed(self, now_ms: int) -> None:
+        """New content went to all peers, which is a beat too. Where beats are handed on, they tell of it, and keep their time."""
+        if len(self._mesh.watched) < PULL_SUFFICES:
+            self._beat_due = now_ms - self._state.exchange.own.stream.age_ms(now_ms) + BEAT_MS + NEXT_CHANGE_MS
 
     def tick(self, now_ms: int, *, beats: bool) -> None:
         """Beat if the time has come and this node's heart may; hand on what is new; ask for those that are silent."""
@@ -174,9 +197,12 @@ class Vitals:
                 state.exchange.own.clock_tag = state.clocks.tag
                 state.exchange.own.beat(now_ms)
                 self.hand_on(state.identity.name, "")
+        for nonce in [nonce for nonce, until in self._awaited.items() if now_ms >= until]:
+            del self._awaited[nonce]
+            self._tell_age(*self._probing[nonce], now_ms)
         if self._fresh and now_ms >= self._spread_due:
             self._spread(now_ms)
-        if now_ms >= self._judge_due or self.liveness.uneasy:
+        if now_ms >= self._judge_due or len(self._mesh.watched) < PULL_SUFFICES or self.liveness.uneasy:
             self._judge_due = now_ms + JUDGE_MS
             self._judge(now_ms)
         if now_ms >= self._scan_due:
@@ -198,7 +224,7 @@ class Vitals:
             while len(self._asked) > _QUESTIONS:
                 del self._asked[next(iter(self._asked))]
             state.send(chosen, Probe(name))
-            state.send(chosen[:1], Ping(next(state.nonces)))  # a probe in vain has no answer: this shows that one would be heard
+            state.send(chosen[:1], Ping(next(state.nonces)))  # a probe in vain may have no answer: this shows that one would be heard
         if questions.changed:
             self.touch(questions.changed, now_ms)
 

@@ -29,6 +29,10 @@ ANNOUNCE_MS = (250, 500, 1_000)
 """When after a push its outcome is announced. Connections lose nothing; but they end, and with them what was on its way."""
 ASK_FOR_MS = 500
 """How long one peer has to bring a node's health before another is asked for it."""
+RECENT_MS = 1_200
+"""Health that is younger is not worth a turn."""
+CALM_MS = 5_000
+"""Younger beats are left to this node's own pull, while all are connected and have the same edits."""
 UNKNOWN: Vector = {b"": 1}
 """The clock of a peer that has other edits than this node; which, it has not said yet. Nothing ever covers it."""
 
@@ -78,7 +82,9 @@ class AntiEntropy:
     @property
     def hurried(self) -> bool:
         """Whether something waits for its moment."""
-        return bool(self.unanswered or self._announcements or self.echoes or (self._missed.goes_on and self._having()))
+        if self.unanswered or self._announcements or self.echoes:
+            return True
+        return bool((self.lacking or self._intake.lacks) and self._missed.goes_on and self._having())
 
     # -- asking -------------------------------------------------------------------------------------------------------
 
@@ -93,6 +99,19 @@ class AntiEntropy:
         else:
             self._show(peer, answer, full, span, NOBODY, now_ms)
             self.turns.wait(peer.key, answer, span)
+
+    def pull(self, peer: Peer, now_ms: int, *, at_once: bool) -> None:
+        """The regular question. It takes no turn for health while pushes bring all of it: what misses one grows old, and is asked for."""
+        full = peer.key in self.lacking
+        if self.turns.moving and not at_once and not self.whole and self._all_younger(RECENT_MS, now_ms):
+            peer.asked_ms = now_ms
+            self._show(peer, False, full, self._next_span(), NOBODY, now_ms)
+        else:
+            self.ask(peer, now_ms, full=full, at_once=at_once)
+
+    def _all_younger(self, age_ms: int, now_ms: int) -> bool:
+        streams = self._state.exchange.streams
+        return all(name in streams and streams[name].age_ms(now_ms) < age_ms for name in self._mesh.watched)
 
     def pong(self, peer: Peer, nonce: int, now_ms: int) -> None:
         """What the peer had sent when this ping came to it was read."""
@@ -182,8 +201,8 @@ class AntiEntropy:
         """Ask those who said that they have more, once nothing is under way that would make them send the same again."""
         if self._intake.in_flight:
             return
-        for peer in self._mesh.open:
-            if peer.behind:
+        for peer in self._mesh.peers.values():
+            if peer.behind and peer.open:
                 peer.behind = False
                 self.ask(peer, now_ms)
 
@@ -290,7 +309,7 @@ class AntiEntropy:
             self._send_health(peer, digest, now_ms)
         wanted = state.exchange.wanted(digest.health, state.replica.registry)
         self.turns.moving |= bool(wanted)
-        fresher = len(self._mesh.watched) < PULL_SUFFICES and state.exchange.fresher(digest.health)
+        fresher = not digest.answer and self._worth_beats(digest, now_ms)
         if not same and not digest.full:
             self.ask(peer, now_ms)
         elif not digest.answer and (digest.full or wanted or fresher):
@@ -298,6 +317,14 @@ class AntiEntropy:
                 peer, now_ms, answer=True, full=not same or peer.was is not None, span=self._around(wanted) if wanted or fresher else NOBODY
             )
         return same
+
+    def _worth_beats(self, digest: Digest, now_ms: int) -> bool:
+        """Whether to ask back for newer beats: if they grow old here, may tell who has the last edit, or tell of somebody cut off."""
+        if len(self._mesh.watched) >= PULL_SUFFICES:
+            return False
+        clocks = self._state.clocks
+        calm = all(peer.open and clocks.of(peer.actor) == clocks.own for peer in self._mesh.peers.values())
+        return not (calm and self._all_younger(CALM_MS, now_ms)) and self._state.exchange.fresher(digest.health)
 
     def _send_edits(self, peer: Peer, digest: Digest) -> None:
         if self._state.damaged:

@@ -87,6 +87,7 @@ class Pulse:
         for part in self._state.exchange.deltas(own.node, (own.head.epoch, self._pushed_seq), now_ms):
             self._state.send(keys, Delta(health=(part,), push=True))
         self._pushed_ms, self._pushed_seq, self.waits = now_ms, own.head.seq, False
+        self._vitals.pushed(now_ms)
         self._pull.turns.moving = True  # what moves one node's health often moves others' too
 
     def follow_own(self, digest: Digest, now_ms: int) -> bool:
@@ -116,7 +117,9 @@ class Pulse:
 
     def take(self, peer: Peer, delta: Delta, waited_ms: int, now_ms: int) -> None:
         """Take the health and the beats in a delta, which may have waited for so long before this node saw it."""
-        if waited_ms and (delta.health or delta.beats):
+        if not delta.health and not delta.beats:
+            return
+        if waited_ms:
             health = tuple(replace(part, age_ms=part.age_ms + waited_ms) for part in delta.health)
             delta = replace(delta, health=health, beats={n: replace(b, age_ms=b.age_ms + waited_ms) for n, b in delta.beats.items()})
         self._pull.turns.moving |= bool(delta.health)
@@ -128,7 +131,7 @@ class Pulse:
             lacking, forged = self._vitals.beats(peer, delta.beats, now_ms)
             if forged >= limit("forged_beats"):
                 self._mesh.misbehaved(peer, "messages_bad", f"{forged} beats with a wrong signature", now_ms)
-            elif peer.open:
+            elif lacking and peer.open:
                 self._pull.ask_for(peer, lacking, now_ms)
 
     def _merge(self, peer: Peer, delta: HealthDelta, push: bool, now_ms: int) -> bool:

@@ -68,7 +68,7 @@ def measure(quick: bool) -> list[Row]:
             Target(Judged.MEDIAN, 0.8),
             note="the simulated hosts' own CPU is left out",
         ),
-        Row("health:   of it polling an unchanged host each second", "s/min", tuple(polling.values())),
+        Row("health:   of it polling an unchanged host each second", "s/min", tuple(polling.values()), Target(Judged.MEDIAN, 0.35)),
         Row("health:   of it the changes", "s/min", extra),
     ]
 

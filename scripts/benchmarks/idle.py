@@ -22,7 +22,7 @@ def measure(quick: bool) -> list[Row]:
         sent = (cluster.relays.carried - carried) / (time.monotonic() - began) / NODES / 1000
         memory = [rss_mb(node.agent.pid) for node in cluster.nodes if node.agent is not None]
     return [
-        Row("idle: CPU of an agent among 8", "s/min", tuple(cpu.values()), Target(Judged.MEDIAN, 0.4)),
-        Row("idle: resident memory of an agent", "MB", tuple(memory), Target(Judged.WORST, 85)),
+        Row("idle: CPU of an agent among 8", "s/min", tuple(cpu.values()), Target(Judged.MEDIAN, 0.2)),
+        Row("idle: resident memory of an agent", "MB", tuple(memory), Target(Judged.WORST, 68)),
         Row("idle: bytes sent by an agent", "kB/s", (sent,), Target(Judged.MEDIAN, 3), note="mean of the agents, on the wire"),
     ]

@@ -44,7 +44,9 @@ def measure(quick: bool) -> list[Row]:
         rows += [
             Row(f"offline: SIGKILL -> offline at the last of {size - 1}", "s", tuple(killed), Target(Judged.WORST, 3)),
             Row(f"offline: SIGSTOP -> its cells unknown at the last of {size - 1}", "s", tuple(unknown), Target(Judged.WORST, 4)),
-            Row(f"offline: SIGSTOP -> offline at the last of {size - 1}", "s", tuple(stopped), Target(Judged.WORST, 4 if size == 8 else 10)),
+            Row(
+                f"offline: SIGSTOP -> offline at the last of {size - 1}", "s", tuple(stopped), Target(Judged.WORST, 4 if size == 8 else 10)
+            ),
         ]
     return rows
 

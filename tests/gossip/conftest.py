@@ -420,7 +420,7 @@ class World:
         slack = 8 * self._worst_delay_ms
         for stream in node.engine.exchange.streams.values():
             made = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
-            if stream.fresh and made is not None:
+            if stream.fresh and made is not None and stream.node != node.name:  # a restored node counts its own beats anew
                 assert stream.age_ms(self.now) >= self.now - made - slack, f"{node.name} takes {stream.node} for younger than it is"
 
     # -- time ---------------------------------------------------------------------------------------------------------

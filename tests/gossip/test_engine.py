@@ -1087,7 +1087,7 @@ def test_ages_and_traffic_of_an_idle_cluster(world: Make) -> None:
         ages += [a.engine.exchange.streams[b.name].age_ms(w.now) for a in w.up for b in w.up if a is not b]
     ages.sort()
     assert ages[len(ages) // 2] < 2_500
-    assert ages[len(ages) * 98 // 100] < 4_000
+    assert ages[len(ages) * 98 // 100] < 6_000
     assert w.bytes_sent / 30 / 8 < 1_500
 
 

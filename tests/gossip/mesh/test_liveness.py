@@ -302,3 +302,10 @@ def test_opinions_hold_whatever_happens(steps: list[tuple[int, str]]) -> None:
     assert watcher.opinion() is Opinion.OFFLINE
     watcher.liveness.link_up("a")
     assert watcher.hear("a")
+
+
+def test_others_are_asked_after_a_member_without_a_connection_before_it_is_suspect(watcher: Watcher) -> None:
+    watcher.liveness.link_down("a", watcher.now)
+    watcher.run(TICK, "a", "b")
+    watcher.run(PING_AFTER_MS, "b")
+    assert watcher.probes == [(watcher.now, "a")] and not watcher.changes

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from gossip.events import Publish
+from gossip.events import LocalSnapshot, Publish
 from gossip.mesh.liveness import OFFLINE_AFTER_MS, PING_AFTER_MS, SUSPECT_AFTER_MS, Opinion
 from gossip.mesh.view import PULL_SUFFICES
 from gossip.mesh.vitals import ANSWER_WITHIN_MS, BEAT_MS, HUGE, HUGE_BEAT_MS, LARGE_BEAT_MS, PROBES, SPREAD_MS, SPREAD_TO, STALE_MS
@@ -271,3 +271,25 @@ def test_the_word_of_a_third_counts_once_and_only_if_it_was_asked_for_lately(par
     assert p.vitals.liveness.opinion("n3") is Opinion.SUSPECT, "that question is answered"
     p.vitals.alive(p.mesh.by_name["n4"], Alive("n3", 10), p.now)
     assert p.vitals.liveness.opinion("n3") is Opinion.ONLINE
+
+
+def test_who_probes_in_vain_tells_what_it_knows_and_then_of_a_late_answer(parts: Make) -> None:
+    p = parts("n2", "n3")
+    asker, target = p.open("n2"), p.open("n3")
+    p.vitals.probe(asker, Probe("n3"), p.now)
+    ((_, ping),) = p.sent(Ping)
+    assert p.vitals.hurried
+    pass_time(p, 1_000, step=100)
+    p.vitals.heard("n3", p.now, direct=True)
+    p.vitals.pong(target, Pong(ping.nonce), p.now)
+    assert [alive for _, alive in p.sent(Alive)] == [Alive("n3", 300), Alive("n3", 0)]
+
+
+def test_changes_that_keep_coming_stand_for_the_beats(parts: Make) -> None:
+    p = parts("n2")
+    for number in range(5):
+        p.pulse.snapshot(LocalSnapshot((Cell("multipath.map", str(number), "healthy"),)), p.now)
+        pass_time(p, BEAT_MS)
+    assert p.state.exchange.own.stream.head.beat == 5
+    pass_time(p, 500)
+    assert p.state.exchange.own.stream.head.beat == 6

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from random import Random
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -12,10 +13,10 @@ from gossip.exchange import EVERYBODY, NOBODY
 from gossip.mesh.view import PULL_SUFFICES
 from gossip.stability import clock_hash
 from gossip.sync import antientropy
-from gossip.sync.antientropy import ALL_AGAIN_MS, ANNOUNCE_MS, ASK_AGAIN_MS, ASK_FOR_MS, UNKNOWN
+from gossip.sync.antientropy import ALL_AGAIN_MS, ANNOUNCE_MS, ASK_AGAIN_MS, ASK_FOR_MS, CALM_MS, RECENT_MS, UNKNOWN
 from gossip.sync.echoes import TELL_MS
 from gossip.sync.missed import AGAIN_MS
-from gossip.wire.messages import Delta, Digest
+from gossip.wire.messages import Delta, Digest, Ping
 from store.health.cells import Cell
 from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
@@ -411,3 +412,33 @@ def test_health_is_answered_to_members_only_and_goes_on_where_it_was_cut(parts: 
     peer.contested = True
     answer(p, peer, Digest(p.state.clocks.hash, OTHER))
     assert not p.sent(Delta), "who holds another's name is told of edits only"
+
+
+# -- what is not worth asking for -------------------------------------------------------------------------------------------
+
+
+def with_health(scribe: Any, parts: Make) -> tuple[Any, Any]:
+    """A node that has just been pushed the health of its only peer."""
+    p = parts("n2")
+    peer = p.open("n2")
+    theirs = OwnStream("n2", scribe.actor("n2"), 1, lambda body: scribe.sign("n2", body), p.now)
+    p.pulse.take(peer, Delta(health=(theirs.stream.delta(None, p.now),)), 0, p.now)
+    p.effects()
+    return p, peer
+
+
+@pytest.mark.parametrize(("age", "turn"), [(RECENT_MS - 1, False), (RECENT_MS, True)])
+def test_the_pull_takes_no_turn_while_pushes_bring_all_health(scribe: Any, parts: Make, age: int, turn: bool) -> None:
+    p, peer = with_health(scribe, parts)
+    p.pull.pull(peer, p.now + age, at_once=False)
+    assert bool(p.sent(Ping)) is turn
+
+
+@pytest.mark.parametrize(("age", "same", "asked"), [(CALM_MS - 1, True, False), (CALM_MS, True, True), (0, False, True)])
+def test_newer_beats_are_asked_back_for_when_they_matter(scribe: Any, parts: Make, age: int, same: bool, asked: bool) -> None:
+    p, peer = with_health(scribe, parts)
+    p.state.clocks.told(peer.actor, p.state.clocks.own if same else {})
+    p.now += age
+    newer = msgspec.structs.replace(p.state.exchange.places()["n2"], beat=9)
+    answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
+    assert bool(p.sent(Digest)) is asked
