@@ -27,6 +27,7 @@ from store.replica.fallen import CONFIRMED_KEY
 from store.replica.members import Role
 
 AGAIN_SECONDS = 10.0
+AT_REST_SECONDS = 60.0
 RECORD_KIND = "iscsi.portals"
 """An empty record for each portal, and these two once the configuration's portals were taken:"""
 _STARTED, _WHOLE = "started", "whole"
@@ -86,11 +87,13 @@ class AllowedPortals:
         """Keep the note until cancelled, also where nobody logs in."""
         while True:
             self._moved.clear()
+            done = False
             try:
                 await self.current()
+                done = _WHOLE in self._noted and frozenset(self._noted) == self._stored
             except PathmeshError as fault:
                 log.error("allowed portals not read", code=fault.code, why=fault.message)
-            await woken(self._moved, AGAIN_SECONDS)
+            await woken(self._moved, AT_REST_SECONDS if done else AGAIN_SECONDS)
 
     async def _store(self, stored: frozenset[str]) -> None:
         """A full disk keeps no host from its LUNs: it is tried again."""

@@ -1,13 +1,11 @@
 """What the other nodes have learned of the paths of each LUN, as their cells tell: how many they expect, and their best priority."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from msgspec import UNSET
-
-from apply.cells.multipath_map import MapDetail
 from apply.config.expected_nodes import ExpectedNodes
 from store.health.cells import MULTIPATH_MAP, CellView
+from store.health.detail import Detail
 from store.health.streams import ABSENT, HealthStream, Held
 
 _Entries = Mapping[tuple[str, str], Held]
@@ -20,6 +18,13 @@ class Learned(NamedTuple):
     priority: int
 
 
+class _Told(Detail, frozen=True):
+    """The part of a `MapDetail` that is needed: the rest is not decoded."""
+
+    baseline: Sequence[str] = []
+    priority: int = 0
+
+
 _NOTHING = Learned(0, 0)
 
 
@@ -29,6 +34,9 @@ class PeerSizes:
     def __init__(self) -> None:
         self.priorities: Mapping[str, int] = {}
         """By WWID, the highest priority that one of the peers knew at the last look."""
+        self._sizes: Mapping[str, tuple[int, ...]] = {}
+        self._grounds: object = None
+        """What sizes and priorities were gathered from."""
         self._known: dict[str, tuple[_Entries, dict[str, Learned]]] = {}
         """By node: the entries that were read, and what it knows by WWID. A stream never changes its entries, it gets new ones."""
 
@@ -40,6 +48,13 @@ class PeerSizes:
         `peers` are the other nodes whose word counts now.
         """
         self._known = {name: self._read(name, stream.entries) for name, stream in streams.items() if name in peers}
+        grounds = ([(name, luns) for name, (_, luns) in self._known.items()], expected)
+        if grounds != self._grounds:
+            self._sizes = self._gathered(expected)
+        self._grounds = grounds
+        return self._sizes
+
+    def _gathered(self, expected: Mapping[str, ExpectedNodes]) -> Mapping[str, tuple[int, ...]]:
         found: dict[str, list[int]] = {}
         priorities: dict[str, int] = {}
         for name, (_, luns) in self._known.items():
@@ -65,5 +80,5 @@ class PeerSizes:
 
 
 def _learned(cell: CellView) -> Learned:
-    detail = cell.read(MapDetail)
-    return Learned(len(detail.baseline), 0 if detail.priority is UNSET else detail.priority)
+    detail = cell.read(_Told)
+    return Learned(len(detail.baseline), detail.priority)

@@ -21,6 +21,7 @@ from agent.picture.picture import Picture
 from agent.picture.reach import Reach, Steady, look, reach_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
+from apply.config.model import Model
 from apply.files.render import allow_list
 from apply.health.collect import Context, HealthCollector, acceptance_of
 from apply.health.expected import Acceptance
@@ -95,6 +96,7 @@ class PollLoop:
         self._remembered = RememberedPaths()
         self._regained = RegainedPaths(records, self.collector.adopt, time.monotonic)
         self._allowed_since: dict[str, float] = {}
+        self._allowed_by: Model | None = None
         self._uptime = uptime
         self._slow_boot = SlowBoot()
         self._took = 0.0
@@ -256,7 +258,9 @@ class PollLoop:
 
     def _note_allowed(self, config: ConfigView) -> None:
         """Since when each LUN is allow-listed; what was so at the start has been for long."""
-        allowed = allow_list(config.model)
+        if config.model is self._allowed_by:
+            return
+        allowed, self._allowed_by = allow_list(config.model), config.model
         now = time.time() if self._state.polled.is_set() else 0.0
         self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
 

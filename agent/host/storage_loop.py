@@ -8,7 +8,9 @@ import math
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
+import msgspec
 import structlog
 
 from agent.host.elsewhere import groups_elsewhere
@@ -82,6 +84,10 @@ class StorageLoop:
         self._use = HostUse()
         self._groups = GroupLooks(self.lvm) if self.lvm is not None else None
         self._maps = MapsNow()
+        self._content: object = None
+        """What the maps' cells said at the last poll."""
+        self._used: dict[str, tuple[object, tuple[str, ...], dict[str, Any]]] = {}
+        """By WWID: a detail, uses, and both together, which stays the same object as long as they do."""
         self._uses: dict[str, tuple[str, ...]] = {}
         self._openers = Openers(root)
         self._begun = monotonic()
@@ -153,7 +159,11 @@ class StorageLoop:
 
         A map without `used_by` is one of which it is not known whether anything uses it.
         """
-        before, self._maps = self._maps, self._maps.then(cell for cell in maps if cell.kind == MULTIPATH_MAP)
+        before, own = self._maps, [cell for cell in maps if cell.kind == MULTIPATH_MAP]
+        content = [(cell.id, cell.state, cell.reasons, cell.detail) for cell in own]
+        if content != self._content:
+            self._maps = before.then(own)
+        self._content = content
         if not before.polled or self._maps.readable != before.readable:
             self._state.storages.set()  # LVM waits for this
         told = not self._old(self._looked)
@@ -226,6 +236,7 @@ class StorageLoop:
         moved = uses != self._uses or [*map(content_hash, cells)] != [*map(content_hash, self._cells)]
         self._uses, self._cells, self._looked = uses, cells, looked
         if moved:
+            self._used.clear()
             self._state.poll.set()
 
     def _elsewhere(self, storage: Storage, known: Known) -> dict[str, Sequence[str]]:
@@ -247,7 +258,10 @@ class StorageLoop:
         uses = self._uses.get(cell.id) if cell.kind == MULTIPATH_MAP else None
         if uses is None or not (uses or told):
             return cell
-        return with_uses(cell, uses)
+        known = self._used.get(cell.id)
+        if known is None or known[0] is not cell.detail or known[1] != uses:
+            known = self._used[cell.id] = (cell.detail, uses, with_uses(cell, uses).detail)
+        return msgspec.structs.replace(cell, detail=known[2])
 
 
 async def _open_counts(use: HostUse, programs: Programs) -> dict[str, int]:

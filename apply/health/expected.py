@@ -73,6 +73,8 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
 
     A clock that was set back starts the wait anew instead of stretching it.
     """
+    if not baseline.candidates and not set(usable).difference(baseline.identities):
+        return baseline
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
     ready = {name for name, start in since.items() if now - start >= window}
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}

@@ -4,6 +4,7 @@ multipathd does not list these (its JSON never holds foreign maps), and nothing 
 drivers/nvme/host/{core,multipath,fabrics}.c.
 """
 
+import os
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -28,6 +29,8 @@ class NvmeSysfs:
 
     def subsystems(self) -> tuple[Subsystem, ...]:
         """The subsystems that several hosts may share, or that have several controllers; none where native multipath is switched off."""
+        if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # most hosts, at every poll
+            return ()
         if _read(self.root / "module/nvme_core/parameters/multipath") == "N":
             return ()
         found = (self._subsystem(path) for path in _children(self.root / "class" / "nvme-subsystem", re.compile(r"nvme-subsys[0-9]+")))

@@ -3,6 +3,7 @@
 import enum
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
+from functools import lru_cache
 
 import msgspec
 from msgspec import UNSET
@@ -148,5 +149,6 @@ def _told(error: ApplyError) -> ToldFault:
     return ToldFault(error.code, error.message, error.hint, _iso(error.since), error.count, error.wwid or UNSET)
 
 
+@lru_cache(maxsize=64)
 def _iso(seconds: float) -> str:
     return datetime.fromtimestamp(int(seconds), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -1,5 +1,6 @@
 """The iSCSI sessions of this host, from sysfs."""
 
+import os
 import re
 from collections import Counter
 from collections.abc import Iterator
@@ -34,6 +35,8 @@ def initiators(root: Path = Path("/")) -> tuple[str, ...]:
 
 def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Each connection of a session that is logged in, from the sysfs that is mounted there."""
+    if not os.access(f"{sysfs}/class/iscsi_session", os.F_OK):  # many hosts, at every poll
+        return
     for session in _listing(sysfs / "class" / "iscsi_session", "session"):
         if _read(session / "state") != "LOGGED_IN":
             continue

@@ -133,7 +133,7 @@ class MultipathdClient:
         request = command.encode()
         if len(request) > MAX_COMMAND_BYTES or b"\0" in request:
             raise UsageError(f"multipathd command is longer than {MAX_COMMAND_BYTES} bytes or has a NUL: {command[:60]!r}…")
-        failure: MultipathdError = DaemonTimeout("multipathd was not asked")
+        failure: MultipathdError
         for _ in range(TRIES):
             try:
                 return _checked(command, await self._once(request))

@@ -137,7 +137,7 @@ def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[s
     wanted = attempt.desired.rendered.files.get(name)
     if wanted is not None:
         known.append(sha256(wanted.content))
-        if name == MAIN:
+        if name == MAIN and attempt.before and names_to_free(attempt.names, attempt.before.names):
             known.append(sha256(neutral_main(attempt, wanted).content))
     return tuple(reversed([*dict.fromkeys(reversed(known))][:KNOWN_HASHES]))
 

@@ -126,7 +126,8 @@ def _learn(view: HostView, maps: Mapping[str, MapView], baselines: Mapping[str, 
         lun = view.model.luns.get(wwid)
         if lun is not None and lun.enabled:
             learned = observe(result.get(wwid, _NOTHING_LEARNED), found.usable, view.wall, settings.learn_window_seconds)
-            learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
+            if settings.forget_after_days or learned.absent:
+                learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
             result[wwid] = agree(prefer(learned, best_priority(found)), view.peer_sizes.get(wwid, ()))
     return result
 

@@ -96,6 +96,8 @@ class MapCare:
             renamed.clear()
         changed = {}
         for wwid, view in views.items():
+            if wwid not in owed and wwid not in renamed and is_whole(view) and not left_queueing(view.map):
+                continue
             known = owed.get(wwid, Owed())
             told = before or (known.before is not None and known.left is None)  # else somebody asked for an apply, which wrote nothing
             one = after_reconfigure(known, before.get(wwid), view) if told else known

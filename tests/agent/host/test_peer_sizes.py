@@ -3,6 +3,8 @@
 from typing import Any
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from agent.host import peer_sizes
 from agent.host.peer_sizes import Learned, PeerSizes
@@ -93,3 +95,14 @@ def test_only_cells_that_moved_are_read(monkeypatch: pytest.MonkeyPatch) -> None
     peer.report(cell(A, ["p1"]), cell(B, ["p1", "p2"]))
     assert sizes.look({"n2": peer.stream}, {"n2"}, EVERYWHERE) == {A: (1,), B: (2,)}
     assert sorted(read) == sorted([A, B, B])
+
+
+@given(st.lists(st.tuples(st.integers(0, 2), st.sampled_from([10, 50]), st.booleans(), st.booleans()), max_size=6))
+def test_a_look_after_others_finds_what_a_first_one_does(steps: list[tuple[int, int, bool, bool]]) -> None:
+    sizes, peer = PeerSizes(), Peer("n2", cell(A, []))
+    for paths, priority, heard, expected in steps:
+        stream = peer.report(
+            Cell(MULTIPATH_MAP, A, "healthy", (), {"baseline": ["p"] * paths, "priority": priority, "n": peer.own.stream.head.seq})
+        )
+        asked, anew = ({"n2": stream}, ["n2"] if heard else [], EVERYWHERE if expected else {}), PeerSizes()
+        assert (sizes.look(*asked), sizes.priorities) == (anew.look(*asked), anew.priorities)
