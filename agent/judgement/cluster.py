@@ -87,7 +87,7 @@ def _new(found: Iterable[Finding], told: Iterable[Finding]) -> Iterator[Finding]
 
 def _state(evidence: Evidence, standing: Iterable[Finding]) -> RollUp:
     """The worst of all that is stored on, and no better than what else stands allows."""
-    states = [row.state for kind in RESOURCES for row in evidence.rows[kind].values()]
+    states = {row.state for kind in RESOURCES for row in evidence.rows[kind].values()}
     silent = any(reporter in _SILENT or reporter is Reporter.SUSPECT for reporter in evidence.reporters.values())
     return worst([*states, *map(_allows, standing), RollUp.UNKNOWN if silent else RollUp.UNUSED])
 

@@ -4,6 +4,7 @@ Multipath maps are one kind of it and the outcome of apply another; nothing here
 cell that is not known never hides a worse one and never reads as healthy.
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from enum import StrEnum
 
@@ -235,7 +236,5 @@ def _last_known(cell: CellView) -> CellState:
 
 def count_states(rows: Iterable[Row]) -> dict[str, int]:
     """How many rows roll up to each state, every state named."""
-    counts = {state.value: 0 for state in RollUp}
-    for row in rows:
-        counts[row.state.value] += 1
-    return counts
+    counts = Counter(row.state for row in rows)
+    return {state.value: counts[state] for state in RollUp}
