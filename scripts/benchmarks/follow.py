@@ -31,7 +31,9 @@ def measure(quick: bool) -> list[Row]:
             allow(writer, LUNS)
             daemon = Daemon(MultipathdClient(str(other.host_socket), other.program, PATIENCE_SECONDS), Timing())
             for name, option in EDITS.items():
-                rounds = [(_edit(writer, other, option, number), _read_back(daemon)) for number in range(4 if quick else 8)][1:]
+                rounds = [(_edit(writer, other, option, number), asyncio.run(_read_back(daemon))) for number in range(4 if quick else 8)][
+                    1:
+                ]
                 note = f"beside {median(read for _, read in rounds):.0f} ms for one read-back of its host"
                 beside = tuple(whole - read for whole, read in rounds)
                 rows.append(Row(f"follow: CPU for {name} among {LUNS:,}", "ms", beside, Target(Judged.MEDIAN, 50), note=note))
@@ -54,10 +56,10 @@ def _edit(writer: Node, other: Node, option: str, number: int) -> float:
     return _at_rest(other) - began
 
 
-def _read_back(daemon: Daemon) -> float:
+async def _read_back(daemon: Daemon) -> float:
     """The milliseconds of CPU for asking the host and reading its answers, with the agent's code, which knows those of before."""
     began = time.process_time()
-    asyncio.run(daemon.read())
+    await daemon.read()
     return (time.process_time() - began) * 1e3
 
 
