@@ -9,7 +9,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from store.database.file import Database
 from store.errors import PathmeshError
-from store.health.streams import encode_stream
+from store.health.streams import encode_stream_in_turns
 
 EVERY_SECONDS = 1.0
 RAREST_SECONDS = 16.0
@@ -51,9 +51,16 @@ class HealthKeeper:
     async def _write(self) -> None:
         dirty, self._dirty = self._dirty, set()
         streams = self._engine.exchange.streams
-        rows = {node: encode_stream(streams[node]) for node in dirty if node in streams}
+        rows = dict.fromkeys(dirty & streams.keys(), b"")
         try:
-            await self._database.save_streams(rows, dirty - streams.keys(), time.time())
+            for node, stream in [(node, streams[node]) for node in rows]:
+                for piece in encode_stream_in_turns(stream):
+                    rows[node] += piece
+                    await asyncio.sleep(0)
+            await self._database.save_streams(rows, dirty - rows.keys(), time.time())
+        except asyncio.CancelledError:
+            self._dirty |= dirty
+            raise
         except PathmeshError as fault:
             self._dirty |= dirty
             log.warning("health not written", why=fault.message)

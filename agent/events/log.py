@@ -205,6 +205,7 @@ class EventLog:
         told = False
         while True:
             await self._wake.wait()
+            await asyncio.sleep(EVERY_SECONDS / 20)  # what caused the event goes first
             self._wake.clear()
             try:
                 await self._flush()

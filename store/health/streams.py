@@ -16,10 +16,10 @@ The cells of others are held packed: a hundred nodes of five hundred maps are fi
 """
 
 import hashlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum, IntEnum
 from math import isfinite
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, NamedTuple, cast
 
 import msgspec
 from msgspec import Meta
@@ -33,6 +33,7 @@ ABSENT = "absent"
 UNKNOWN_AGE_MS = 2**40
 """The age of a beat that came from the disk: nobody knows how long it lay there. It adds up with real time and is always stale."""
 DETAIL_DEPTH = 12
+CELLS_A_TURN = 32
 SMALL_STREAM_BYTES = 16 * 1024
 """Cells of a map up to this size are held without compression, which would save little and is paid for at every change and reading."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
@@ -400,8 +401,17 @@ _row_decoder = msgspec.msgpack.Decoder(StreamRow)
 
 def encode_stream(stream: HealthStream) -> bytes:
     """The blob row of a stream."""
-    entries = tuple(held.entry() for held in stream.entries.values())
-    return _row_encoder.encode(StreamRow(stream.node, stream.head, stream.map_hash, stream.signature, entries))
+    return b"".join(encode_stream_in_turns(stream))
+
+
+def encode_stream_in_turns(stream: HealthStream) -> Iterator[bytes]:
+    """The same of the stream as it is at the first step, after empty steps between which something else may run."""
+    beginning, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
+    for held in tuple(stream.entries.values()):
+        entries.append(msgspec.Raw(_row_encoder.encode(held.entry())))  # at once: decoded cells that stay wake the garbage collector
+        if len(entries) % CELLS_A_TURN == 0:
+            yield b""
+    yield _row_encoder.encode(StreamRow(*beginning, cast(tuple[CellEntry, ...], entries)))
 
 
 def decode_stream(blob: bytes, now_ms: int) -> HealthStream:
