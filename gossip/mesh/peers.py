@@ -122,6 +122,8 @@ class Peer:
     reminded_ms: int = -(10**9)
     """When it was last asked for its hello, or told to whom this node listens."""
     answered_ms: int = -(10**9)
+    cut_at: bytes | None = None
+    """The hash of its clock when it was last answered, if it lacked more edits than fitted."""
     bad: int = 0
     expelled_ms: int = -(10**9)
     complaint: str = ""

@@ -297,10 +297,12 @@ class AntiEntropy:
 
     def answer(self, peer: Peer, now_ms: int) -> bool:
         """Answer the peer's newest digest, unless it was answered only just now: then that waits. Whether both have the same edits."""
-        if now_ms - peer.answered_ms < limit("answer_gap_ms"):
+        state, digest, gap = self._state, self.unanswered[peer.key], limit("answer_gap_ms")
+        goes_on = digest.full and peer.cut_at not in (None, digest.clock_hash)
+        if now_ms - peer.answered_ms < (0 if goes_on else gap):
             return False
-        peer.answered_ms = now_ms
-        state, digest = self._state, self.unanswered.pop(peer.key)
+        peer.answered_ms, peer.cut_at = max(now_ms, peer.answered_ms + gap), None  # an early answer uses up the next turn
+        del self.unanswered[peer.key]
         same = digest.clock_hash == state.clocks.hash
         stranded = digest.full and state.replica.behind(digest.clock)
         if digest.full and not same and not stranded and not self.silent and dominates(state.clocks.own, digest.floor):
@@ -333,6 +335,7 @@ class AntiEntropy:
         held = (Dot(*pair) for pair in digest.held)
         edits, more = replica.since(digest.clock, limit("delta_bytes"), also=held)
         if more:
+            peer.cut_at = digest.clock_hash
             self._state.counters["deltas_truncated"] += 1
         if edits:
             self._state.send((peer.key,), Delta(edits=tuple(edits), ahead=dict(replica.fold.clock) if more else {}))

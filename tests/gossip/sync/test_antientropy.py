@@ -175,6 +175,17 @@ def test_a_digest_that_comes_too_soon_waits_and_the_newest_is_answered(scribe: A
     assert sent_edits(p) == [(("n2",), ["n1 1"])] and not p.pull.hurried
 
 
+def test_what_was_cut_goes_on_at_once_but_only_one_turn_ahead(scribe: Any, parts: Make, monkeypatch: pytest.MonkeyPatch) -> None:
+    p = parts("n2")
+    peer = p.open("n2")
+    writes(scribe, p, 3)
+    monkeypatch.setitem(LIMITS, "delta_bytes", Limit(1, "bytes", "", ""))
+    for later_ms, has, deltas in ((0, 2, 1), (0, 2, 0), (0, 3, 1), (limit("answer_gap_ms") - 1, 4, 0), (1, 4, 1)):
+        p.now += later_ms
+        answer(p, peer, full(p, join(p.clock, {scribe.actor("n1"): has})))
+        assert len(sent_edits(p)) == deltas
+
+
 def test_a_short_digest_with_another_clock_is_answered_with_a_full_one(parts: Make) -> None:
     p = parts("n2")
     peer = p.open("n2")
