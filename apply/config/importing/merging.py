@@ -1,7 +1,8 @@
 """Sections of a multipath.conf and overrides that are there already: brought together, with nothing replaced and no line lost."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+
+from msgspec.structs import replace
 
 from apply.options.problems import shown
 from apply.syntax.keywords import FILE, SYNONYMS

@@ -6,7 +6,9 @@ change, what is always the same here, and what no option or rule can be is left 
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
 
 from apply.config.importing.merging import combined, lacking, rendered
 from apply.config.model import build
