@@ -68,6 +68,8 @@ from store.replica.members import MEMBER_PREFIX
 
 UNANSWERED_QUESTIONS = 12
 """A poll asks a handful of questions, each twice: so many time-outs may pass before it is late."""
+YOUNG_OBJECTS = 20_000
+"""Before the collector looks: what a poll or an apply of a thousand LUNs makes is then gone by itself, and never grows old."""
 
 log = structlog.get_logger("agent")
 
@@ -76,6 +78,7 @@ def run(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT; returns the exit status. PathmeshError for what keeps it from starting."""
     configure(settings.log)
     forbid_core_dumps()
+    gc.set_threshold(YOUNG_OBJECTS)
     uvloop.run(_main(settings))
     return 0
 

@@ -111,6 +111,7 @@ def not_seen(cell: Cell, reason: str) -> Cell:
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 _body = msgspec.msgpack.Decoder(tuple[dict[str, Any], dict[str, Any]])
 _ZLIB_FRAME_BYTES = 6
+_raw_body = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw])
 _PLAIN = b"\x92"
 """What a body begins with that is not compressed: a msgpack array of two. A zlib stream never does (RFC 1950, section 2.2: CM is 8)."""
 
@@ -154,6 +155,11 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
         detail, measures = self._decoded()
         return Cell(self.kind, self.id, self.state, self.reasons, detail, measures, self.observed_at)
 
+    def encodable(self) -> Cell:
+        """The whole cell for a msgpack encoder alone: its detail and measures stay bytes."""
+        parts: Any = _raw_body.decode(self._unpacked()) if self.body else ({}, {})
+        return Cell(self.kind, self.id, self.state, self.reasons, parts[0], parts[1], self.observed_at)
+
     def _decoded(self) -> tuple[dict[str, Any], dict[str, Any]]:
         return _body.decode(self._unpacked()) if self.body else ({}, {})
 
@@ -187,3 +193,9 @@ def packed_as(cell: Cell, body: bytes) -> PackedCell:
 def content_hash(cell: Cell) -> bytes:
     """SHA-256 of what makes the cell (32 bytes); volatile parts are left out, so equal hashes mean nothing to send."""
     return hashlib.sha256(_canonical.encode([cell.kind, cell.id, cell.state, cell.reasons, cell.detail])).digest()
+
+
+def is_repeated(cell: Cell, before: Cell) -> bool:
+    """Whether a cell is the one before but for its time, as far as that shows without looking into it: nobody changes a cell's dicts."""
+    same_measures = cell.measures is before.measures or not (cell.measures or before.measures)
+    return cell.detail is before.detail and same_measures and cell.state == before.state and cell.reasons == before.reasons

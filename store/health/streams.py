@@ -19,21 +19,21 @@ import hashlib
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum, IntEnum
 from math import isfinite
-from typing import Annotated, Any, NamedTuple, cast
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
 from store.errors import one_line
-from store.health.cells import Cell, CellView, canonical_body, content_hash, packed_as, squeezed
+from store.health.cells import Cell, CellView, PackedCell, canonical_body, content_hash, is_repeated, packed_as, squeezed
 from store.limits import limit
 
 ABSENT = "absent"
 UNKNOWN_AGE_MS = 2**40
 """The age of a beat that came from the disk: nobody knows how long it lay there. It adds up with real time and is always stale."""
 DETAIL_DEPTH = 12
-CELLS_A_TURN = 32
+CELLS_A_TURN = 64
 SMALL_STREAM_BYTES = 16 * 1024
 """Cells of a map up to this size are held without compression, which would save little and is paid for at every change and reading."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
@@ -324,6 +324,7 @@ class OwnStream:
         self.clock_tag = b""
         """What the next beat tells of the node's committed clock."""
         self._sign = sign
+        self._hashed: dict[_Key, tuple[Cell, bytes]] = {}
         self._content: dict[_Key, bytes] = {}
         """The content hash of each cell that exists."""
         self._seal(self.stream.head)
@@ -364,10 +365,13 @@ class OwnStream:
         stream = self.stream
         entries: dict[_Key, Held] = {}
         content: dict[_Key, bytes] = {}
+        hashed, self._hashed = self._hashed, {}
         for whole in reported:
             cell = cut_down(whole, cut)
             key = cell.key
-            content[key] = content_hash(cell)
+            known = hashed.get(key)
+            known = self._hashed[key] = known if known and is_repeated(cell, known[0]) else (cell, content_hash(cell))
+            content[key] = known[1]
             old = stream.entries.get(key)
             stays = old is not None and self._content.get(key) == content[key] and not (cut and old.cell.measures)
             entries[key] = old if stays and old is not None else hold_own(CellEntry(seq, cell))
@@ -408,10 +412,10 @@ def encode_stream_in_turns(stream: HealthStream) -> Iterator[bytes]:
     """The same of the stream as it is at the first step, after empty steps between which something else may run."""
     beginning, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
     for held in tuple(stream.entries.values()):
-        entries.append(msgspec.Raw(_row_encoder.encode(held.entry())))  # at once: decoded cells that stay wake the garbage collector
+        entries.append(CellEntry(held.seq, held.cell.encodable()) if isinstance(held.cell, PackedCell) else held.entry())
         if len(entries) % CELLS_A_TURN == 0:
             yield b""
-    yield _row_encoder.encode(StreamRow(*beginning, cast(tuple[CellEntry, ...], entries)))
+    yield _row_encoder.encode(StreamRow(*beginning, tuple(entries)))
 
 
 def decode_stream(blob: bytes, now_ms: int) -> HealthStream:

@@ -541,3 +541,11 @@ def test_only_large_maps_are_held_compressed(size: int, compressed: bool) -> Non
     assert stream is not None and decode_stream(encode_stream(stream), 0).entries == stream.entries
     (held,) = stream.cells()
     assert isinstance(held, PackedCell) and held.whole() == made and (len(held.body) < size) is compressed
+
+
+@given(st.lists(st.tuples(st.sampled_from(["healthy", "failed"]), st.sampled_from([(), ("r",)]), st.sampled_from([{"a": 1}, {"a": 2}]))))
+def test_cells_that_share_their_details_are_told_as_copies_are(steps: list[Any]) -> None:
+    shared, copied = (OwnStream("n1", bytes(16), 1, lambda _: b"s", 0) for _ in range(2))
+    for state, reasons, detail in steps:
+        assert shared.report([Cell("k", "i", state, reasons, detail)], 0) == copied.report([Cell("k", "i", state, reasons, {**detail})], 0)
+        assert shared.stream.map_hash == copied.stream.map_hash
