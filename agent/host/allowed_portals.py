@@ -48,14 +48,19 @@ class AllowedPortals:
         self._stored: frozenset[str] | None = None
         self._read: Vector = {}
         """The edits that were looked through."""
+        self._decisions = {key for key in engine.replica.fold if key.startswith(PORTAL_PREFIX)}
+        """Their keys: no write is to walk through all."""
         self._moved = asyncio.Event()
         self._note_soon = AfterQuiet(self._moved.set)
         self._one_at_a_time = asyncio.Lock()
 
     def news(self, change: Publish) -> None:
         """Look through new edits at once: they may be collected soon."""
-        if change.settled or any(key.startswith((STORAGE_PREFIX, CONFIRMED_KEY)) for key in change.keys):
+        self._decisions.update(key for key in change.keys if key.startswith(PORTAL_PREFIX))
+        if any(key.startswith((STORAGE_PREFIX, CONFIRMED_KEY)) for key in change.keys):
             self._read_edits()
+            self._note_soon.ask()
+        elif change.settled and _WHOLE not in self._noted:
             self._note_soon.ask()
 
     def known(self) -> Allowed | None:
@@ -109,7 +114,7 @@ class AllowedPortals:
 
     def _allowed(self) -> Allowed:
         fold = self._engine.replica.fold
-        values = {key.removeprefix(PORTAL_PREFIX): fold.value(key) for key in fold if key.startswith(PORTAL_PREFIX)}
+        values = {key.removeprefix(PORTAL_PREFIX): fold.value(key) for key in self._decisions}
         decided = {portal: value.get("login") == "yes" for portal, value in values.items() if value is not None}
         return Allowed(self._networks, decided, frozenset(self._noted))
 

@@ -1,6 +1,5 @@
 """The iSCSI sessions of this host, from sysfs."""
 
-import os
 import re
 from collections import Counter
 from collections.abc import Iterator
@@ -35,7 +34,7 @@ def initiators(root: Path = Path("/")) -> tuple[str, ...]:
 
 def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Each connection of a session that is logged in, from the sysfs that is mounted there."""
-    if not os.access(f"{sysfs}/class/iscsi_session", os.F_OK):  # many hosts, at every poll
+    if not (sysfs / "class/iscsi_session").exists():  # many hosts, at every poll
         return
     for session in _listing(sysfs / "class" / "iscsi_session", "session"):
         if _read(session / "state") != "LOGGED_IN":
