@@ -1,6 +1,7 @@
 """What the benchmarks share: a cluster in a directory of its own, a lean HTTP client, traces, and the cost of a process."""
 
 import contextlib
+import ctypes
 import json
 import os
 import select
@@ -16,7 +17,6 @@ from typing import Any
 
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
-TICKS = os.sysconf("SC_CLK_TCK")
 PATIENCE_SECONDS = 120.0
 """What comes by itself may take so long: other work on the machine must not end a measurement."""
 Entry = tuple[str, str, int]
@@ -186,9 +186,11 @@ class Traces:
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time that the process has used (proc_pid_stat(5), fields 14 and 15)."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
+    """User and system time that the process has used, in all threads that it has or had (clock_getcpuclockid(3))."""
+    clock = ctypes.c_int()
+    if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
+        raise OSError(error, f"no CPU clock of process {pid}: {os.strerror(error)}")
+    return time.clock_gettime(clock.value)
 
 
 def rss_mb(pid: int) -> float:

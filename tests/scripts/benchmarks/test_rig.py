@@ -1,10 +1,16 @@
-"""The benchmarks' HTTP client, against a server that ends its connections."""
+"""The benchmarks' HTTP client, against a server that ends its connections, and their CPU clock."""
 
+import os
 import socket
 import threading
+import time
 from pathlib import Path
 
-from scripts.benchmarks.rig import Wire
+from scripts.benchmarks.rig import Wire, cpu_seconds
+
+
+def test_cpu_time_is_exact() -> None:
+    assert time.process_time() - 1e-6 <= cpu_seconds(os.getpid()) <= time.process_time() + 1e-6
 
 
 def test_a_connection_is_opened_by_the_first_request_and_again_once_the_server_has_ended_it(tmp_path: Path) -> None:
