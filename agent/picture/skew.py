@@ -5,7 +5,7 @@ one is nearest the truth, as in Cristian's algorithm (1989); a single one may ha
 """
 
 import time
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Mapping
 
 from gossip.engine import Engine
@@ -24,7 +24,7 @@ class ClockSkew:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._samples: dict[str, deque[float]] = {}
+        self._samples: defaultdict[str, deque[float]] = defaultdict(lambda: deque(maxlen=SAMPLES))
         self._newest: dict[str, float] = {}
 
     def news(self, change: Publish) -> None:
@@ -35,12 +35,12 @@ class ClockSkew:
                 self._samples.pop(name, None)
                 self._newest.pop(name, None)
                 continue
-            newest = max((cell.observed_at for cell in stream.cells()), default=0.0)
+            newest = max([cell.observed_at for cell in stream.cells()] or [0.0])
             before = self._newest.get(name)
             self._newest[name] = newest
             if before is not None and newest > before and stream.fresh:
                 sent = time.time() - stream.age_ms(boottime_ms()) / 1000
-                self._samples.setdefault(name, deque(maxlen=SAMPLES)).append(newest - sent)
+                self._samples[name].append(newest - sent)
 
     def known(self) -> Mapping[str, float]:
         """The estimate for each node of which enough is known."""

@@ -14,7 +14,7 @@ import msgspec
 from gossip.wire.messages import SESSION_BYTES, TYPES, Delta, Hello, Message, class_name
 from gossip.wire.transport import Frames
 from store.errors import one_line
-from store.health.streams import is_plain
+from store.health.streams import came_plain
 from store.limits import limit
 
 MAJOR = 1
@@ -71,7 +71,7 @@ def decode(header: bytes, body: bytes) -> Message:
         message: Message = _decoders[number].decode(body)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
         raise BadMessage(f"a damaged {class_name(kind)}: {one_line(fault)}") from None
-    if isinstance(message, Delta) and not all(is_plain(entry.cell) for part in message.health for entry in part.cells):
+    if isinstance(message, Delta) and not all(map(came_plain, message.health)):
         raise BadMessage("a DELTA with health that is no plain data")
     return message
 

@@ -16,9 +16,11 @@ The cells of others are held packed: a hundred nodes of five hundred maps are fi
 """
 
 import hashlib
+import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum, IntEnum
 from math import isfinite
+from types import GenericAlias
 from typing import Annotated, Any, NamedTuple
 
 import msgspec
@@ -113,11 +115,35 @@ def is_plain(cell: Cell) -> bool:
     return isfinite(cell.observed_at) and _plain([cell.detail, cell.measures])
 
 
+def _json_type(depth: int) -> Any:
+    """The type of plain values with at most so many containers in each other. It doubles with each."""
+    leaf: Any = str | int | bool | None | _Finite
+    if not depth:
+        return leaf
+    inner = _json_type(depth - 1)
+    return leaf | GenericAlias(list, inner) | GenericAlias(dict, (str, inner))
+
+
+_Finite = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
+_Shallow = msgspec.defstruct("_Shallow", [("observed_at", _Finite), ("detail", _json_type(5)), ("measures", _json_type(5))])
+
+
+def came_plain(delta: HealthDelta) -> bool:
+    """`is_plain` of all cells in a delta that was decoded from msgpack. Those of the usual depth are judged without a step in Python."""
+    for entry in delta.cells:
+        try:
+            msgspec.convert(entry.cell, _Shallow, from_attributes=True)
+        except msgspec.ValidationError:
+            if not is_plain(entry.cell):
+                return False
+    return True
+
+
 _LEAVES = frozenset({str, int, bool, type(None)})
 
 
 def _plain(values: list[Any]) -> bool:
-    """Level by level, without a call for each value: every message of health comes through here."""
+    """Level by level, without a call for each value."""
     keys: list[Any] = []
     depth = DETAIL_DEPTH
     while values:
@@ -157,15 +183,15 @@ _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 def mark(entry: CellEntry) -> Mark:
     """The mark of an entry, over all that it holds. What a later version adds to cells is left out: an older one would not know it."""
-    return _mark(entry, canonical_body(entry.cell))
+    return Mark(*_mark(entry, canonical_body(entry.cell)))
 
 
-def _mark(entry: CellEntry, both: bytes) -> Mark:
+def _mark(entry: CellEntry, both: bytes) -> tuple[bytes, int]:
     """The text is one array of eight. `both` is an array of its sixth and seventh; such short ones have a head of one byte."""
     c = entry.cell
     first = _canonical.encode((entry.seq, c.kind, c.id, c.state, c.reasons))
     body = b"".join((b"\x98", first[1:], both[1:], _canonical.encode(float(c.observed_at))))
-    return Mark(hashlib.sha256(body).digest(), len(body))
+    return hashlib.sha256(body).digest(), len(body)
 
 
 class Held(msgspec.Struct, frozen=True, gc=False):
@@ -194,7 +220,7 @@ def hold_foreign(entry: CellEntry, *, compressed: bool = True) -> Held:
 
 def map_hash(marks: Iterable[Mark | Held]) -> bytes:
     """The hash of a map (32 bytes): SHA-256 over its entries' hashes, sorted. No sum: a sum can be met by other entries (Wagner 2002)."""
-    return hashlib.sha256(b"".join(sorted(m.digest for m in marks))).digest()
+    return hashlib.sha256(b"".join(sorted([m.digest for m in marks]))).digest()
 
 
 _Key = tuple[str, str]
@@ -225,7 +251,7 @@ class HealthStream:
 
     def age_ms(self, now_ms: int) -> int:
         """How old the newest beat is: what it had lived when it came, plus the time since. Milliseconds."""
-        return self._age_ms + max(0, now_ms - self._heard_ms)
+        return self._age_ms + now_ms - self._heard_ms if now_ms > self._heard_ms else self._age_ms
 
     def cells(self) -> Iterable[CellView]:
         """The cells that exist (absent entries left out)."""
@@ -274,7 +300,7 @@ class HealthStream:
             if old is None or old.seq < entry.seq:
                 held = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
                 entries[held.cell.key] = held  # its key is made of the names that are kept once
-        if map_hash(entries.values()) != delta.map_hash or sum(e.size for e in entries.values()) != delta.size:
+        if map_hash(entries.values()) != delta.map_hash or sum([e.size for e in entries.values()]) != delta.size:
             return Merge.MISMATCH
         if len(entries) > limit("stream_cells"):
             return Merge.OVERSIZED

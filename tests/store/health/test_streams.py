@@ -3,6 +3,7 @@
 import hashlib
 import math
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
@@ -24,6 +25,7 @@ from store.health.streams import (
     HealthStream,
     Merge,
     OwnStream,
+    came_plain,
     decode_stream,
     encode_stream,
     is_plain,
@@ -531,6 +533,27 @@ def test_plainness_and_marks_are_what_the_protocol_says(one: Any, other: Any) ->
     if is_plain(made):
         text = msgspec.msgpack.encode((300, made.kind, "m1", "healthy", (), made.detail, made.measures, 3.0), order="deterministic")
         assert mark(CellEntry(300, made)) == (hashlib.sha256(text).digest(), len(text))
+
+
+ODD = [b"x", math.nan, -math.inf, 1.7976931348623157e308, 2**64 - 1, msgspec.msgpack.Ext(5, b"x"), datetime(2020, 1, 1, tzinfo=UTC)]
+
+
+def assert_judged_alike(made: Cell) -> None:
+    sent = msgspec.structs.replace(own().stream.delta(None, 0), cells=(CellEntry(1, cell("m0")), CellEntry(1, made)))
+    assert came_plain(msgspec.msgpack.decode(msgspec.msgpack.encode(sent), type=HealthDelta)) is is_plain(made)
+
+
+@given(ANYTHING, ANYTHING, st.sampled_from([3.0, 0.0, math.nan, math.inf]))
+def test_what_came_is_judged_as_any_cell(one: Any, other: Any, at: float) -> None:
+    assert_judged_alike(cell("m1", detail={"z": one}, measures={"x": other}, observed_at=at))
+
+
+@pytest.mark.parametrize("value", [*ODD, {b"k": 1}, {None: 1}, {1: 1}, {("k",): 1}, []])
+def test_what_came_is_judged_as_any_cell_at_every_depth(value: Any) -> None:
+    for depth in range(DETAIL_DEPTH + 2):
+        assert_judged_alike(cell("m1", detail={"z": value}))
+        assert_judged_alike(cell("m1", measures={"z": value}))
+        value = [value] if depth % 2 else {"a": value}
 
 
 @pytest.mark.parametrize(("size", "compressed"), [(1_000, False), (SMALL_STREAM_BYTES, True)])
