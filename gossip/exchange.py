@@ -135,12 +135,13 @@ class Exchange:
         content, beats = [], {}
         for name, stream in self.streams.items():
             head = stream.head
-            if name == asker or name < first or (last and name > last) or digest.refused.get(name) == head.content:
+            position = (head.epoch, head.seq)
+            if name == asker or name < first or (last and name > last) or digest.refused.get(name) == position:
                 continue
             theirs = digest.health.get(name)
-            if theirs is None or name in again or theirs.actor_tag != head.actor[:4] or (theirs.epoch, theirs.seq) < head.content:
+            if theirs is None or name in again or theirs.actor_tag != head.actor[:4] or (theirs.epoch, theirs.seq) < position:
                 content.append(name)
-            elif (theirs.epoch, theirs.seq) == head.content and theirs.beat < head.beat:
+            elif (theirs.epoch, theirs.seq) == position and theirs.beat < head.beat:
                 beats[name] = self.beat(name, now_ms)
         content.sort(key=lambda n: ((p.epoch, p.seq) if (p := digest.health.get(n)) else (0, 0), n))
         return content, beats

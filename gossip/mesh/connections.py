@@ -270,11 +270,8 @@ class Mesh:
             self._forget(peer.key)
             state.effects.append(Remake(peer.key))
 
-    def _has_left(self, peer: Peer, now_ms: int) -> bool:
-        """Whether the peer left the cluster a while ago."""
-        member = self._state.replica.registry.by_key.get(peer.key)
-        if member is None or member.state is not MemberState.LEFT:
-            return False
+    def _had_farewell(self, peer: Peer, now_ms: int) -> bool:
+        """Whether a peer that has left the cluster did so a while ago."""
         if peer.left_ms is None:
             peer.left_ms = now_ms
         return now_ms - peer.left_ms >= FAREWELL_MS
@@ -299,8 +296,10 @@ class Mesh:
         elif self._state.replica.fold.level >= TRUST and now_ms - (self._retired_ms or 0) >= BACK_MS:
             self.out, self._retired_ms = False, None
             self.follow()
-        for peer in list(self.peers.values()):
-            if self._has_left(peer, now_ms) or (peer.guest and now_ms - max(peer.heard_ms, peer.up_ms) >= GUEST_SILENT_MS):
+        members, left = self._state.replica.registry.by_key, MemberState.LEFT
+        for key, peer in list(self.peers.items()):
+            gone = key in members and members[key].state is left and self._had_farewell(peer, now_ms)
+            if gone or (peer.guest and now_ms - max(peer.heard_ms, peer.up_ms) >= GUEST_SILENT_MS):
                 self._remove(peer.key)
                 self._index()
             elif peer.up and peer.hello is None and now_ms - peer.up_ms >= HELLO_WITHIN_MS:

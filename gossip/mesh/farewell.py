@@ -144,6 +144,8 @@ class Farewell:
 
     def tick(self, now_ms: int) -> None:
         """End the calls that had their time, and look for another side."""
+        if not self._sought and not self._calls:
+            return
         if self._sought and now_ms >= self._look_due:
             self._look_ms = min(self._look_ms * 11 // 10, LOOK_MS[1])
             self._look_due = now_ms + self._look_ms

@@ -18,6 +18,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import partial
 
+import msgspec
+
 PING_AFTER_MS = 2_000
 PING_EVERY_MS = 1_000
 QUIET_AFTER_MS = 12_000
@@ -73,8 +75,7 @@ class _Watch:
     losses: deque[int] = field(default_factory=partial(deque, maxlen=FLAPS))
 
 
-@dataclass(frozen=True, slots=True)
-class Questions:
+class Questions(msgspec.Struct, frozen=True):
     """What a tick wants asked, and whose state changed."""
 
     ping: tuple[str, ...] = ()
@@ -118,7 +119,8 @@ class Liveness:
         watch = self._watched.get(name)
         if watch is None:
             return False
-        watch.heard_ms = max(watch.heard_ms, now_ms - age_ms)
+        if now_ms - age_ms > watch.heard_ms:
+            watch.heard_ms = now_ms - age_ms
         if direct:
             watch.direct_ms = self._direct_ms = now_ms
         if age_ms < PING_AFTER_MS:
@@ -166,7 +168,12 @@ class Liveness:
         present = silent_ones = 0
         pressed = self._pressed(now_ms)
         self._pressing = bool(pressed)
+        online, lately, directly = Opinion.ONLINE, now_ms - PING_AFTER_MS, now_ms - QUIET_AFTER_MS
         for name, watch in self._watched.items():
+            heard = watch.heard_ms > lately and watch.direct_ms > directly
+            if heard and watch.opinion is online and not watch.vain and watch.link_lost_ms is None:
+                present += 1
+                continue
             if name in pressed:
                 watch.doubted_ms = watch.vain_since_ms
             due = Opinion.OFFLINE if name in pressed and self._given_up(watch, now_ms) else self._due(watch, now_ms)

@@ -50,7 +50,8 @@ class Moves:
     def tick(self, now_ms: int) -> None:
         """Tell of the own move; give up addresses that do not answer, or are the registered ones by now."""
         state, peers = self._state, self._mesh.peers
-        self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
+        if self._claimed_ms:
+            self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
         for key, endpoint in list(self._mesh.elsewhere.items()):
             member = state.replica.registry.by_key.get(key)
             if key in peers and peers[key].up:

@@ -197,9 +197,10 @@ class Vitals:
                 state.exchange.own.clock_tag = state.clocks.tag
                 state.exchange.own.beat(now_ms)
                 self.hand_on(state.identity.name, "")
-        for nonce in [nonce for nonce, until in self._awaited.items() if now_ms >= until]:
-            del self._awaited[nonce]
-            self._tell_age(*self._probing[nonce], now_ms)
+        for nonce, until in tuple(self._awaited.items()):
+            if now_ms >= until:
+                del self._awaited[nonce]
+                self._tell_age(*self._probing[nonce], now_ms)
         if self._fresh and now_ms >= self._spread_due:
             self._spread(now_ms)
         if now_ms >= self._judge_due or len(self._mesh.watched) < PULL_SUFFICES or self.liveness.uneasy:

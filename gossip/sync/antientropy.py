@@ -166,8 +166,9 @@ class AntiEntropy:
     def tick(self, now_ms: int) -> None:
         """Announce what is due, and ask again for what was missed."""
         self._ask_again(now_ms)
-        for key in self.echoes.due(now_ms):
-            self._tell(self._mesh.peers.get(key), now_ms)
+        if self.echoes:
+            for key in self.echoes.due(now_ms):
+                self._tell(self._mesh.peers.get(key), now_ms)
         if self._announcements and now_ms >= self._announcements[0]:
             self._announcements = [due for due in self._announcements if due > now_ms]
             for peer in self._mesh.open:

@@ -237,7 +237,8 @@ class MeshGuard:
 
     def _look(self) -> None:
         due, self._due = self._due, set()
-        due.update(dict(self._arrivals.poll(0, len(self._open) + 1)))
+        for descriptor, _ in self._arrivals.poll(0, len(self._open) + 1):
+            due.add(descriptor)
         for descriptor in due:
             if (connection := self._open.get(descriptor)) is not None:
                 self._measure(connection)
