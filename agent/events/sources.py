@@ -27,11 +27,7 @@ SETTLE_SECONDS = 0.1
 REST = 20
 """After a comparison the next waits so many times as long as it took,"""
 LEAST_REST_SECONDS = 0.25
-"""and at least so long."""
-MOST_RESTS = 8
-"""While news keep coming of which there is nothing to tell, each comparison adds a least rest, up to so many."""
-PAUSE_SECONDS = 1.0
-"""News that were waited for so long do not keep coming."""
+"""and at least so long. What comes and goes within a rest is never told."""
 LOOK_SECONDS = 10.0
 """How soon what comes without news is noticed: a collection, the end of flapping."""
 ALARM_AGAIN_SECONDS = 60.0
@@ -104,9 +100,7 @@ class EventSources:
             group.create_task(self._look_forever(), name="event-sources")
 
     async def _look_forever(self) -> None:
-        rests, told = 0, self._events.newest
         while True:
-            rested = time.monotonic()
             try:
                 async with asyncio.timeout(LOOK_SECONDS):
                     await self._wake.wait()
@@ -116,16 +110,13 @@ class EventSources:
                 await self._picture.refreshed()
                 self._look()
                 continue
-            paused = time.monotonic() - rested > PAUSE_SECONDS
             await asyncio.sleep(SETTLE_SECONDS)
             self._wake.clear()
             await self._picture.ready()
             begun = time.perf_counter()
             await self._picture.refreshed()
             self._look()
-            rests = 1 if paused or self._events.newest != told else min(rests + 1, MOST_RESTS)
-            told = self._events.newest
-            await asyncio.sleep(max(rests * LEAST_REST_SECONDS, REST * (time.perf_counter() - begun)))
+            await asyncio.sleep(max(LEAST_REST_SECONDS, REST * (time.perf_counter() - begun)))
 
     # -- the configuration --------------------------------------------------------------------------------------------
 

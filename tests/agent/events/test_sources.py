@@ -458,26 +458,27 @@ async def test_the_loop_looks_after_news_and_rests_otherwise(memory_cluster: Any
     await asyncio.wait([running])
 
 
-async def test_rests_grow_while_news_tell_nothing_and_no_longer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("begins", [20, 21])
+async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, begins: int) -> None:
     node = memory_cluster("n1")["n1"]
     node.runner.observe([cell()])
-    watched = Watched(node)
-    rests: list[float] = []
+    watched, now, told = Watched(node), 0.0, []
 
     async def sleep(seconds: float) -> None:
-        if seconds >= event_sources.LEAST_REST_SECONDS:
-            rests.append(seconds / event_sources.LEAST_REST_SECONDS)
-        if len(rests) == 10:
+        nonlocal now
+        for _ in range(round(seconds * 20)):
+            now += 0.05
+            node.runner.observe([Cell(MULTIPATH_MAP, A, "failed" if begins <= now < begins + 1 else "healthy", (), {"alias": f"a{now}"})])
+            told.extend(watched.take(look=False))
+        if now > begins + 5:
             raise EOFError
-        node.runner.observe([Cell(MULTIPATH_MAP, A, "healthy" if len(rests) < 9 else "failed", (), {"alias": f"a{len(rests)}"})])
-        watched.take(look=False)
 
-    await sleep(0)
+    await sleep(0.05)
     monkeypatch.setattr(event_sources, "REST", 0)
     monkeypatch.setattr(asyncio, "sleep", sleep)
     with pytest.raises(EOFError):
         await watched.sources._look_forever()
-    assert rests == [1, 2, 3, 4, 5, 6, 7, 8, 8, 1]
+    assert "failed" in [event.get("after") for event in told]
 
 
 def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> None:
