@@ -66,7 +66,8 @@ def enough_to_check(model: Model, text: str, before: Document, after: Document, 
     size, unwritable = _size(part.after)
     if unwritable or size + len(text if text.isascii() else text.encode()) > MAX_CONFIG_BYTES:
         return None
-    return None if len(after) > max(MAX_WWIDS, len(before)) and _too_many(before, after) else part
+    adds = not part.after.keys() <= part.before.keys()
+    return None if adds and len(after) > MAX_WWIDS and _too_many(before, after) else part
 
 
 def check_excerpt(part: Excerpt, hosts: Hosts) -> list[Problem]:

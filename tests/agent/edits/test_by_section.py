@@ -141,3 +141,11 @@ async def test_one_lun_among_many_is_written_without_judging_all(memory_cluster:
     for value in ({}, {"comment": "x" * 10_000}, {"alias": "other"}, None):
         written = await node.writer.change({LUNS[0]: value}, Expected())
         assert written.edit is not None and written.digest == config_digest(node.picture.config.document)
+
+
+def test_a_storage_that_goes_makes_no_room_for_a_lun(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(validate, "MAX_WWIDS", 3)
+    before = {**{key: {} for key in LUNS[:3]}, "storage/san": {"type": "multipath"}}
+    changes, known = {LUNS[3]: {}, "storage/san": None}, Known(NoHosts(), build, SharedTexts(), [])
+    made = small_draft(before, {}, changes, known) or draft(before, changes, known, 10**6)
+    assert [problem.code for problem in made.errors] == ["too-many-luns"]
