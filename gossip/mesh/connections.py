@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 
 from gossip.events import Connect, Disconnect, Remake
 from gossip.mesh.peers import LATELY_MS, Heard, Peer, PeerSessions
-from gossip.mesh.view import Neighbourhood, View, eager
+from gossip.mesh.view import PULL_SUFFICES, PULL_SUFFICES_ALL, Neighbourhood, View, eager
 from gossip.state import State
 from gossip.wire import codec
 from gossip.wire.messages import Hello
@@ -13,6 +13,8 @@ from store.limits import limit
 from store.replica.level import TRUST
 from store.replica.members import Member, MemberState
 
+EARLY_PROBES = "early-probes"
+"""The feature of a node that probes before it suspects, and answers a probe in vain."""
 HELLO_WITHIN_MS = 5_000
 REMIND_MS = 1_000
 MISHEARD_MS = LATELY_MS + 1_000
@@ -141,6 +143,17 @@ class Mesh:
         return (peer for peer in self.peers.values() if peer.open)
 
     @property
+    def leans_on_beats(self) -> bool:
+        """Whether a peer is of a version that suspects whom it does not hear, unless others bring it young beats."""
+        return any(peer.hello is not None and EARLY_PROBES not in peer.hello.features for peer in self.peers.values())
+
+    @property
+    def pull_suffices(self) -> bool:
+        """Whether beats travel with the pull alone."""
+        others = len(self.watched)
+        return others < PULL_SUFFICES_ALL or (others < PULL_SUFFICES and not self.leans_on_beats)
+
+    @property
     def all_met(self) -> bool:
         """Whether every member in the view has shown, in its present session, which edits it has."""
         return all((peer := self.by_name.get(name)) is not None and peer.floor is not None for name in self.view.peers)
@@ -165,6 +178,7 @@ class Mesh:
             version_min=codec.VERSION_MIN,
             version_max=codec.VERSION_MAX,
             boot_nonce=identity.boot_nonce,
+            features=(EARLY_PROBES,),
             ask=ask or peer.hello is None,
             hears=peer.sessions.alive(now_ms),
         )

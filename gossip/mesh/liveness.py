@@ -89,6 +89,8 @@ class Liveness:
     def __init__(self, now_ms: int) -> None:
         self.slack_ms = 0
         """How much later than in a small cluster beats come, by design."""
+        self.patient = False
+        """Nobody is given up early: not all who probe in vain tell when they last heard the member."""
         self.refuted = 0
         """How many suspicions turned out wrong."""
         self._watched: dict[str, _Watch] = {}
@@ -220,7 +222,7 @@ class Liveness:
     def _given_up(self, watch: _Watch, now_ms: int) -> bool:
         """Whether a pressed member had its time and its pings, and this node could have heard an answer."""
         hears = self._direct_ms >= watch.vain_since_ms + PRESS_AFTER_MS
-        return hears and watch.vain >= PRESS_PINGS and now_ms - watch.heard_ms >= PRESSED_OFFLINE_AFTER_MS
+        return hears and not self.patient and watch.vain >= PRESS_PINGS and now_ms - watch.heard_ms >= PRESSED_OFFLINE_AFTER_MS
 
     def _forgive(self, gap: int, now_ms: int) -> None:
         """This process did not run for so long: nobody else is to blame for that silence."""

@@ -20,6 +20,8 @@ MORE_THAN_LOG = 5
 """How many more connections than log2 N a node has on average: at this many the graph stays whole while a quarter of all is down."""
 PULL_SUFFICES = 12
 """Up to so many members beats travel with the pull alone, in both directions. In more they are handed on by themselves."""
+PULL_SUFFICES_ALL = 9
+"""The same beside a node that does not probe early."""
 
 
 class View(NamedTuple):

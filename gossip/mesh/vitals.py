@@ -145,7 +145,7 @@ class Vitals:
 
     def hand_on(self, node: str, carrier: str) -> None:
         """The node's newest beat is news here."""
-        if len(self._mesh.watched) >= PULL_SUFFICES:
+        if not self._mesh.pull_suffices:
             self._fresh[node] = carrier
 
     def ping(self, peer: Peer, ping: Ping, now_ms: int) -> None:
@@ -185,7 +185,7 @@ class Vitals:
 
     def pushed(self, now_ms: int) -> None:
         """New content went to all peers, which is a beat too. Where beats are handed on, they tell of it, and keep their time."""
-        if len(self._mesh.watched) < PULL_SUFFICES:
+        if self._mesh.pull_suffices:
             self._beat_due = now_ms - self._state.exchange.own.stream.age_ms(now_ms) + BEAT_MS + NEXT_CHANGE_MS
 
     def tick(self, now_ms: int, *, beats: bool) -> None:
@@ -213,6 +213,7 @@ class Vitals:
     def _judge(self, now_ms: int) -> None:
         """Look at every member; ask for those that are silent."""
         state = self._state
+        self.liveness.patient = self.liveness.uneasy and self._mesh.leans_on_beats
         questions = self.liveness.tick(now_ms)
         for name in questions.ping:
             peer = self._mesh.by_name.get(name)

@@ -323,11 +323,12 @@ class AntiEntropy:
 
     def _worth_beats(self, digest: Digest, now_ms: int) -> bool:
         """Whether to ask back for newer beats: if they grow old here, may tell who has the last edit, or tell of somebody cut off."""
-        if len(self._mesh.watched) >= PULL_SUFFICES:
+        if not self._mesh.pull_suffices:
             return False
         clocks = self._state.clocks
         calm = all(peer.open and clocks.of(peer.actor) == clocks.own for peer in self._mesh.peers.values())
-        return not (calm and self._all_younger(CALM_MS, now_ms)) and self._state.exchange.fresher(digest.health)
+        spared = calm and not self._mesh.leans_on_beats and self._all_younger(CALM_MS, now_ms)
+        return not spared and self._state.exchange.fresher(digest.health)
 
     def _send_edits(self, peer: Peer, digest: Digest) -> None:
         if self._state.damaged:

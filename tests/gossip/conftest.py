@@ -40,7 +40,7 @@ from gossip.events import (
     Tick,
 )
 from gossip.exchange import Exchange
-from gossip.mesh.connections import Mesh
+from gossip.mesh.connections import EARLY_PROBES, Mesh
 from gossip.mesh.peers import Peer
 from gossip.mesh.vitals import Vitals
 from gossip.repair.upkeep import Upkeep
@@ -561,7 +561,7 @@ class Parts:
         self.mesh.up(peer, self.now)
         self.vitals.liveness.link_up(name)
         assert self.mesh.listens(peer, nonce[:8], True, self.now)
-        self.mesh.greeted(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce), self.now)
+        self.mesh.greeted(peer, Hello(self.scribe.cluster, name, peer.actor, 1, 1, nonce, (EARLY_PROBES,)), self.now)
         if met:
             self.pull.note_digest(peer, Digest(self.state.clocks.hash, self.state.replica.fold.state_hash))
         self.vitals.heard(name, self.now, direct=True)

@@ -293,3 +293,19 @@ def test_changes_that_keep_coming_stand_for_the_beats(parts: Make) -> None:
     assert p.state.exchange.own.stream.head.beat == 5
     pass_time(p, 500)
     assert p.state.exchange.own.stream.head.beat == 6
+
+
+@pytest.mark.parametrize("older", [False, True])
+def test_beside_an_older_node_beats_are_handed_on_and_nobody_is_given_up_early(parts: Make, older: bool) -> None:
+    names = [f"n{number}" for number in range(2, 12)]
+    p = parts(*names)
+    peers = [p.open(name) for name in names]
+    if older:
+        peers[-1].hello = msgspec.structs.replace(peers[-1].hello, features=())
+    p.vitals.hand_on("n1", "")
+    assert p.vitals.spreading is older
+    for _ in range(50):
+        for name in names[1:]:
+            p.vitals.heard(name, p.now, direct=True)
+        pass_time(p, 100, step=100)
+    assert p.vitals.liveness.opinion("n2") is (Opinion.SUSPECT if older else Opinion.OFFLINE)

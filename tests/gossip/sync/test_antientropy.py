@@ -453,3 +453,12 @@ def test_newer_beats_are_asked_back_for_when_they_matter(scribe: Any, parts: Mak
     newer = msgspec.structs.replace(p.state.exchange.places()["n2"], beat=9)
     answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
     assert bool(p.sent(Digest)) is asked
+
+
+def test_beside_an_older_node_young_beats_are_asked_back_for(scribe: Any, parts: Make) -> None:
+    p, peer = with_health(scribe, parts)
+    p.state.clocks.told(peer.actor, p.state.clocks.own)
+    peer.hello = msgspec.structs.replace(peer.hello, features=())
+    newer = msgspec.structs.replace(p.state.exchange.places()["n2"], beat=9)
+    answer(p, peer, Digest(p.state.clocks.hash, OTHER, False, health={"n2": newer}))
+    assert p.sent(Digest)
