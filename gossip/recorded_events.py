@@ -124,7 +124,7 @@ def _batch(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
 
 def _reduced_health(event: LocalSnapshot, health: Health, largest: int) -> tuple[_Health, int]:
     now = {cell.key: cell for cell in event.cells}
-    changed = tuple(cell for key, cell in now.items() if not _same(health.get(key), cell))
+    changed = tuple(cell for key, cell in now.items() if (old := health.get(key)) is not cell and not _same(old, cell))
     gone = tuple(sorted(health.keys() - now.keys()))
     health.clear()
     health.update(now)
@@ -136,4 +136,6 @@ def _reduced_health(event: LocalSnapshot, health: Health, largest: int) -> tuple
 
 def _same(old: Cell | None, new: Cell) -> bool:
     """Whether the cell says what it said before; what is volatile in it does not count, as it does not for the engine."""
-    return old is not None and old.state == new.state and old.reasons == new.reasons and old.detail == new.detail
+    return (
+        old is not None and old.state == new.state and old.reasons == new.reasons and (old.detail is new.detail or old.detail == new.detail)
+    )

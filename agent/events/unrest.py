@@ -1,7 +1,8 @@
 """What comes and goes again and again: told once when that begins and once when it has settled, and meanwhile only what is worse. Pure."""
 
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Iterable
+from itertools import takewhile
 from typing import NamedTuple
 
 CHANGES = 8
@@ -23,13 +24,15 @@ class Unrest:
     """The changes of the last minutes."""
 
     def __init__(self) -> None:
-        self._changes: dict[Key, deque[tuple[float, int]]] = {}
+        self._changes: OrderedDict[Key, deque[tuple[float, int]]] = OrderedDict()
+        """What has been quiet longest comes first."""
         self._worst: dict[Key, int] = {}
         """How bad each that comes and goes has been while it did."""
 
     def moved(self, key: Key, severity: int, now: float) -> Moved:
         """Take note of a change to a state of this severity at this time (monotonic seconds)."""
         changes = self._changes.setdefault(key, deque(maxlen=CHANGES))
+        self._changes.move_to_end(key)
         while changes and now - changes[0][0] >= SECONDS:
             changes.popleft()
         before = max((each for _, each in changes), default=-1)
@@ -49,7 +52,7 @@ class Unrest:
 
     def settled(self, now: float) -> list[Key]:
         """What has come and gone, and has been quiet since; told once. Changes that are too old to matter are forgotten."""
-        quiet = [key for key, changes in self._changes.items() if now - changes[-1][0] >= SECONDS]
+        quiet = list(takewhile(lambda key: now - self._changes[key][-1][0] >= SECONDS, self._changes))
         for key in quiet:
             del self._changes[key]
         return sorted(key for key in quiet if self._worst.pop(key, None) is not None)

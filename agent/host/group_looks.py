@@ -4,8 +4,8 @@ It is asked when devices came or went, when a LUN can be read again, when the co
 not asked while a map lets I/O hang, or as long as it is not known whether one does: LVM would hang with it.
 """
 
-from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 import structlog
 
@@ -19,7 +19,7 @@ from store.codes.host import PROGRAM_MISSING
 from store.codes.maps import IO_HANGS
 from store.codes.storages import MAP_UNKNOWN
 from store.errors import UnavailableError
-from store.health.cells import Cell
+from store.health.cells import Cell, is_repeated
 from store.health.matrix import CellState
 
 LOOKS_WITH_GROUPS = 6
@@ -43,17 +43,21 @@ class MapsNow:
     hanging: bool = False
     unsure: bool = False
     readable: frozenset[str] = frozenset()
+    read: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
+    """Each map's cell with its faults: most are the same at the next poll."""
 
     def then(self, maps: Iterable[Cell]) -> "MapsNow":
         """After another poll; a map that is not known now counts as it did."""
-        known = [(cell, faults(cell)) for cell in maps]
+        read = {cell.id: old if (old := self.read.get(cell.id)) and is_repeated(cell, old[0]) else (cell, faults(cell)) for cell in maps}
+        known = read.values()
         return MapsNow(
             polled=True,
-            hanging=any(found is not None and hanging(found) for _, found in known),
+            hanging=any(hanging(found) for _, found in known if found),
             unsure=any(found is None for _, found in known),
             readable=frozenset(
                 cell.id for cell, _ in known if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
             ),
+            read=read,
         )
 
 

@@ -114,10 +114,14 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
         placed = place(model, _supported(DEFAULTS, Scope.DEFAULTS, model, model.defaults, version, skipped))
         defaults = {**placed.defaults, **pinned}
     luns = {wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in kept.items()}
-    for wwid in sorted(allow_list(model)):
+    for wwid in sorted(model.luns):
         lun = model.luns[wwid]
+        if not lun.enabled:
+            continue
         options = _supported(WWID_PREFIX + wwid, Scope.WWID, model, lun.options, version, skipped) if lun.options else {}
-        luns[wwid] = {**placed.luns, **options, "wwid": wwid} | ({} if lun.alias is None else {"alias": lun.alias})
+        luns[wwid] = {**placed.luns, **options, "wwid": wwid}
+        if lun.alias is not None:
+            luns[wwid]["alias"] = lun.alias
     return MainFile(defaults, luns, placed.overrides)
 
 

@@ -73,7 +73,9 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
 
     A clock that was set back starts the wait anew instead of stretching it.
     """
-    if not baseline.candidates and not set(usable).difference(baseline.identities):
+    starts = baseline.candidates.values()
+    none_due = not starts or (max(starts) <= now and now - min(starts) < window)
+    if none_due and baseline.candidates.keys() == set(usable).difference(baseline.identities):
         return baseline
     since = {name: min(baseline.candidates.get(name, now), now) for name in usable if name not in baseline.identities}
     ready = {name for name, start in since.items() if now - start >= window}

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import NamedTuple
 
-from apply.health.classify import SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
+from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
 from apply.health.identity import identities
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import Map, Path, Seen, Topology
@@ -40,6 +40,11 @@ class MapView:
         """The identities of the paths that can serve I/O, now or after a failover."""
         return frozenset(view.id for view in self.paths if view.cls in USABLE)
 
+    @cached_property
+    def best_priority(self) -> int:
+        """The highest priority of the paths that serve I/O; 0 if none has one."""
+        return max((view.path.pri for view in self.paths if view.cls in SERVING), default=0)
+
     def count(self, *classes: PathClass) -> int:
         """How many paths are of one of `classes`."""
         return sum(1 for view in self.paths if view.cls in classes)
@@ -48,12 +53,13 @@ class MapView:
 class Sighting(NamedTuple):
     """A map as it was seen at one poll, with all that it was worked out from: while that is the same, so is the map.
 
-    `tokens` stand for what the kernel tells of its paths, `known` are the identities that were expected.
+    `tokens` stand for what the kernel tells of its paths' `devs`, `known` are the identities that were expected.
     """
 
     map: Map
     hcil: Mapping[str, str]
     known: Collection[str]
+    devs: Collection[str]
     tokens: Collection[object]
     view: MapView
     paths: Mapping[PathKey, PathMemory]
@@ -96,7 +102,8 @@ def observe_maps(
         wwid = found.uuid
         hcil = seen[wwid].hcil if wwid in seen else _NOWHERE
         old, awaited = former.get(wwid), expected.get(wwid, ())
-        tokens = [devices.get(path.dev) for group in found.path_groups for path in group.paths]
+        devs = old.devs if old is not None and old.map is found else [path.dev for group in found.path_groups for path in group.paths]
+        tokens = [*map(devices.get, devs)]
         if None in tokens:  # whether such a path is gone depends on the map's device
             tokens.append(devices.get(found.sysfs))
         if old is not None and old.map is found and old.hcil is hcil and old.known == awaited and old.tokens == tokens:
@@ -111,7 +118,7 @@ def observe_maps(
         memory.update(of_paths)
         maps[wwid] = view = MapView(found, views, stuck)
         if wwid not in since and all(each.transient_since is None for each in of_paths.values()):
-            sightings[wwid] = Sighting(found, hcil, awaited, tokens, view, of_paths)
+            sightings[wwid] = Sighting(found, hcil, awaited, devs, tokens, view, of_paths)
     return Observed(maps, memory, since, sightings)
 
 

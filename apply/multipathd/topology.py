@@ -397,3 +397,8 @@ class Live:
     def luns(self) -> Mapping[str, Mapping[str, str]]:
         """What is in effect of each LUN's own section, by WWID."""
         return self.config.luns()
+
+    def named_otherwise(self, names: Mapping[str, str]) -> dict[str, str]:
+        """Those of these names, by WWID, whose map is there under another one."""
+        present = self.names
+        return {wwid: name for wwid, name in names.items() if present.get(wwid, name) != name}

@@ -124,8 +124,8 @@ def renamed_luns(names: Mapping[str, str], known: Collection[str], live: Live, n
     given = {wwid for wwid, values in live.luns.items() if "alias" in values and wwid not in noted}
     return {
         wwid: live.names[wwid]
-        for wwid, name in sorted(names.items())
-        if wwid not in known and live.names.get(wwid, name) != name and not (name == wwid and wwid in given)
+        for wwid, name in sorted(live.named_otherwise(names).items())
+        if wwid not in known and not (name == wwid and wwid in given)
     }
 
 
@@ -153,9 +153,9 @@ def taken_names(names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path)
     """The wanted names (by WWID) that something else on this host has and will keep."""
     holders = {name: wwid for wwid, name in live.names.items()}
     errors = []
-    for wwid, name in sorted(names.items()):
+    for wwid, name in sorted((wwid, name) for wwid, name in names.items() if holders.get(name) != wwid):
         holder = holders.get(name)
-        if holder is not None and holder != wwid and (holder not in names or names[holder] == name):
+        if holder is not None and (holder not in names or names[holder] == name):
             errors.append(_taken(wwid, name, f"the map of {holder}"))
         elif holder is None and name != wwid and (other := _other_device(mapper / name, wwid, sysfs)):
             errors.append(_taken(wwid, name, other))

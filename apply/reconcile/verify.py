@@ -136,9 +136,8 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
             if any(options.get("user_friendly_names") in ("yes", "1", "on") for options in inside):
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
     blocks = live.luns
-    for wwid, values in sorted(wanted.main.luns.items()):
-        if wwid not in live.maps or values == blocks.get(wwid):
-            continue
+    unlike = {wwid: values for wwid, values in wanted.main.luns.items() if values != blocks.get(wwid) and wwid in live.maps}
+    for wwid, values in sorted(unlike.items()):
         for key, value in sorted(values.items()):
             found = blocks.get(wwid, {}).get(key)
             if not same_value(key, value, found):
@@ -211,8 +210,8 @@ def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
             "multipathd refused the name; journalctl -u multipathd says by what it is used",
             wwid=wwid,
         )
-        for wwid, name in sorted(wanted.names.items())
-        if live.names.get(wwid, name) not in (name, given.get(wwid, {}).get("alias"))
+        for wwid, name in sorted(live.named_otherwise(wanted.names).items())
+        if live.names[wwid] != given.get(wwid, {}).get("alias")
     ]
 
 

@@ -14,7 +14,6 @@ from apply.health.holddown import Shown, as_shown, show
 from apply.health.maps.absent import absent_cell, unknown_cell
 from apply.health.maps.disk import Disk, look
 from apply.health.maps.present import present_cell
-from apply.health.maps.priorities import best_priority
 from apply.health.maps.view import HostView
 from apply.health.observation import MapView, PathKey, Sighting, observe_maps
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
@@ -128,7 +127,7 @@ def _learn(view: HostView, maps: Mapping[str, MapView], baselines: Mapping[str, 
             learned = observe(result.get(wwid, _NOTHING_LEARNED), found.usable, view.wall, settings.learn_window_seconds)
             if settings.forget_after_days or learned.absent:
                 learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
-            result[wwid] = agree(prefer(learned, best_priority(found)), view.peer_sizes.get(wwid, ()))
+            result[wwid] = agree(prefer(learned, found.best_priority), view.peer_sizes.get(wwid, ()))
     return result
 
 

@@ -14,11 +14,6 @@ _OTHERS = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
 """A path that is checked as ready is not standby (1): who has such a priority there got it from another prioritizer."""
 
 
-def best_priority(found: MapView) -> int:
-    """The highest priority of the paths that serve I/O; 0 if none has one."""
-    return max((path.path.pri for path in found.paths if path.cls in SERVING), default=0)
-
-
 def is_optimized(found: MapView, known: int) -> bool:
     """Whether I/O goes by the best paths that the LUN has. `known` is the highest priority known of it, 0 if none is."""
     priorities = {path.path.pri for path in found.paths if path.cls in SERVING and path.path.pri >= 0}

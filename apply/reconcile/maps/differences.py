@@ -12,6 +12,8 @@ from apply.syntax.same_value import same_value
 
 _IGNORED = frozenset({QUEUE, "retain_attached_hw_handler"})
 """Words of the features that other options stand for."""
+_IN_TABLE = frozenset({"path_selector", "features", "path_grouping_policy"})
+_COMPARED = _IN_TABLE | {"no_path_retry"}
 
 
 def differences(main: MainFile, live: Live) -> dict[str, str]:
@@ -21,9 +23,12 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
     """
     blocks, found = live.luns, {}
     for wwid, wanted in main.luns.items():
-        each, effective = live.maps.get(wwid), blocks.get(wwid, {})
+        each = live.maps.get(wwid)
         if each is None or each.dm_st == "suspend" or not each.path_groups:
             continue
+        if _COMPARED.isdisjoint(wanted) and not left_queueing(each):
+            continue
+        effective = blocks.get(wwid, {})
         taken = (
             wanted if wanted == effective else {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
         )
@@ -47,7 +52,7 @@ def _differences(wanted: Mapping[str, str], found: Map) -> Iterator[str]:
     queueing = _queueing(wanted.get("no_path_retry"), found)
     if queueing:
         yield queueing
-    if not wanted.keys().isdisjoint(("path_selector", "features", "path_grouping_policy")):
+    if not _IN_TABLE.isdisjoint(wanted):
         yield from _in_table(wanted, found)
 
 

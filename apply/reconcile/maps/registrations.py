@@ -35,8 +35,8 @@ async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[A
     """An error for each map whose key our files would change, and that is registered, or of which multipathd does not say."""
     printed, defaults = live.luns, live.config.merged("defaults").get(_KEY)
     errors = []
-    for wwid, found in sorted(live.maps.items()):
-        ours, present = after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)
+    for wwid in sorted(wwid for wwid in live.maps if defaults or _KEY in printed.get(wwid, ())):
+        found, ours, present = live.maps[wwid], after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)
         if before.of(wwid) == ours or not present or same_value(_KEY, ours or "", present):
             continue
         if "file" in (ours, present):

@@ -81,8 +81,8 @@ def before_reconfigure(owed: Mapping[str, Owed], views: Mapping[str, MapView], r
     """
     noted: dict[str, Owed] = {}
     for wwid, view in views.items():
-        known = owed.get(wwid, Owed())
         if view.paths and not is_whole(view) and len(owed) + len(noted) < MAX_OWED:
+            known = owed.get(wwid, Owed())
             same = known.before is not None and known.before.paths == table_of(view).paths and not known.tried
             noted[wwid] = Owed(known.before if same else table_of(view), regrouped=wwid in regrouped or (same and known.regrouped))
     return noted

@@ -41,3 +41,11 @@ def test_it_has_settled_once_it_was_quiet_for_long() -> None:
 def test_changes_far_apart_are_no_unrest() -> None:
     unrest = Unrest()
     assert all(unrest.moved(KEY, BAD, n * (SECONDS + 1) / (CHANGES - 1)) == Moved(True) for n in range(20))
+
+
+def test_what_began_earlier_and_goes_on_keeps_nothing_from_settling() -> None:
+    unrest, other = Unrest(), ("multipath.map", "362", "n1")
+    for key in [other, KEY] * CHANGES:
+        unrest.moved(key, BAD, 0.0)
+    unrest.moved(other, BAD, 1.0)
+    assert [unrest.settled(SECONDS), unrest.settled(SECONDS + 1)] == [[KEY], [other]]

@@ -258,3 +258,13 @@ def test_the_end_of_an_acceptance_moves_with_a_clock_that_is_set() -> None:
     accepted = accept(PAIR, Acceptance("dot1", (A,), expires=100.0), 10.0)
     moved = accept(accepted, Acceptance("dot1", (A,), expires=5100.0), 5020.0)
     assert expire(moved, 5099.0).identities == (A,) and expire(moved, 5100.0).identities == PAIR.identities
+
+
+@given(st.lists(st.tuples(st.sets(st.sampled_from([A, B])), st.sampled_from([0.0, 300.0, 600.0, 900.0]))))
+def test_a_candidate_that_went_changes_nothing_for_the_others(polls: list[tuple[set[str], float]]) -> None:
+    """With it, everything is worked out anew."""
+    baseline = Baseline()
+    for usable, now in polls:
+        anew = observe(msgspec.structs.replace(baseline, candidates={**baseline.candidates, C: 0.0}), usable, now, 600)
+        baseline = observe(baseline, usable, now, 600)
+        assert baseline == anew
