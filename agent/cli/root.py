@@ -49,13 +49,9 @@ SECTIONS = {
 def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> None:
     if not value or ctx.resilient_parsing:
         return
-    from importlib.metadata import PackageNotFoundError, version
+    from agent import __version__
 
-    try:
-        number = version("pathmesh")
-    except PackageNotFoundError:
-        number = "(not installed: run from its source tree)"
-    click.echo(f"pathmesh {number}")
+    click.echo(f"pathmesh {__version__}")
     ctx.exit()
 
 

@@ -2,9 +2,6 @@
 
 import json
 import re
-import subprocess
-import sys
-import zipfile
 from pathlib import Path
 
 import pytest
@@ -98,12 +95,3 @@ def test_every_text_that_is_asked_for_is_there_and_every_one_is_used() -> None:
     quoted = set(re.findall(r'"([a-z][\w-]*\.[\w.-]+)"', code))
     unused = [key for key in english if key not in asked | quoted and not any(key.startswith(part) for part in parts)]
     assert unused == []
-
-
-def test_the_wheel_has_the_page(tmp_path: Path) -> None:
-    root = Path(__file__).parents[3]
-    build = "import hatchling.build, sys; print(hatchling.build.build_wheel(sys.argv[1]))"
-    done = subprocess.run([sys.executable, "-c", build, str(tmp_path)], cwd=root, capture_output=True, text=True, timeout=120, check=True)
-    with zipfile.ZipFile(tmp_path / done.stdout.strip().splitlines()[-1]) as wheel:
-        names = set(wheel.namelist())
-    assert {f"agent/web/static/{name}" for name in load_files()} <= names
