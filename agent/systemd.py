@@ -10,11 +10,25 @@ from pathlib import Path
 
 import structlog
 
+from agent.journal import is_journal, with_priority
 from agent.settings.file import LogSettings
 
 
+class _ForJournal(logging.Formatter):
+    """What is logged by the standard library's means, with its priority."""
+
+    def format(self, record: logging.LogRecord) -> str:
+        return with_priority(record.levelname.lower(), super().format(record))
+
+
 def configure(settings: LogSettings) -> None:
-    """Set up structlog once, at start: lines for people or JSON for collectors, on standard error."""
+    """Set up structlog once, at start: lines for people or JSON for collectors, on standard error.
+
+    The journal gets each line's priority, and adds the time itself. JSON keeps its `timestamp`: collectors read it.
+    """
+    journal = is_journal()
+    if logging.lastResort is not None:
+        logging.lastResort.setFormatter(_ForJournal() if journal else None)
     renderer: structlog.typing.Processor
     if settings.format == "json":
         renderer = structlog.processors.JSONRenderer()
@@ -24,9 +38,9 @@ def configure(settings: LogSettings) -> None:
         processors=[
             structlog.contextvars.merge_contextvars,
             structlog.processors.add_log_level,
-            structlog.processors.TimeStamper(fmt="iso", utc=True),
+            *([structlog.processors.TimeStamper(fmt="iso", utc=True)] if settings.format == "json" or not journal else []),
             structlog.processors.format_exc_info,
-            renderer,
+            (lambda logger, level, event: with_priority(level, str(renderer(logger, level, event)))) if journal else renderer,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(getattr(logging, settings.level.upper())),
         logger_factory=structlog.PrintLoggerFactory(sys.stderr),

@@ -1,5 +1,6 @@
 """The click classes that all commands are made of: global options anywhere, commands loaded when they are named."""
 
+import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
     WholeNumber = click.ParamType[int]
 else:
     WholeNumber = click.ParamType  # it takes a type only from 8.4 on
+
+COMPLETE = "_PATHMESH_COMPLETE"
 
 
 def _remember(change: Callable[[Console, Any], None]) -> Callable[[click.Context, click.Parameter, Any], None]:
@@ -78,6 +81,11 @@ class _GlobalOptions(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         rest = super().parse_args(ctx, args)
+        if ctx.resilient_parsing:
+            from agent.cli.completion import teach
+
+            for param in self.get_params(ctx):
+                teach(ctx, param, file=_names_file(param))
         for param in self.params:
             value = ctx.params.get(param.name or "")
             if isinstance(value, str | tuple) and not _names_file(param):
@@ -103,7 +111,7 @@ class _GlobalOptions(click.Command):
 
 def _names_file(param: click.Parameter) -> bool:
     """Whether a parameter is the name of a file, which may be any bytes."""
-    return (param.metavar or "").startswith(("FILE", "PATH", "DIR"))
+    return (param.metavar or "").lstrip("[").startswith(("FILE", "PATH", "DIR"))
 
 
 def _word(param: click.Parameter, word: Any) -> Any:
@@ -146,9 +154,9 @@ class Group(_GlobalOptions, click.Group):
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name, known = args[0].replace("_", "-"), self.list_commands(ctx)
         if name not in known and not name.startswith("-") and not ctx.resilient_parsing:
-            from difflib import get_close_matches
+            from agent.cli.guesses import meant
 
-            near = ", ".join(map(repr, get_close_matches(name, known)))
+            near = ", ".join(map(repr, meant(ctx, name)))
             raise Misuse(f"no such command {args[0]!r}" + (f"; did you mean {near}?" if near else ""), ctx)
         return super().resolve_command(ctx, args)
 
@@ -190,6 +198,10 @@ class Root(Group):
 
     def _run(self, *args: Any, **more: Any) -> object:
         try:
+            if os.environ.get(COMPLETE):
+                from agent.cli.completion import complete
+
+                return complete(self, COMPLETE)
             return super().main(*args, **more)
         except _HelpInstead as error:
             click.echo(error.format_message(), err=True)

@@ -68,6 +68,13 @@ class Console:
         """Whether results on standard output are coloured."""
         return _colors(self.color, sys.stdout.isatty())
 
+    @property
+    def size(self) -> os.terminal_size:
+        """The columns and lines that results have room in: as COLUMNS and LINES say, else the terminal's, else 80 by 24."""
+        from shutil import get_terminal_size
+
+        return get_terminal_size()
+
     def paint(self, text: str, role: str) -> str:
         """`text` in the colour of a state or role, if results are coloured."""
         return paint(text, role) if self.colors else text
@@ -149,10 +156,11 @@ class Console:
 
     def error(self, error: PathmeshError) -> None:
         """The error that ends the command: one line, the single problems if there are any, and a hint."""
-        _echo(f"pathmesh: {one_line(error.message)}", err=True)
+        from agent.journal import is_journal, with_priority
+
         hint = default_hint(error)
-        if hint:
-            _echo(f"  hint: {one_line(hint)}", err=True)
+        text = f"pathmesh: {one_line(error.message)}" + (f"\n  hint: {one_line(hint)}" if hint else "")
+        _echo(with_priority("error", text) if is_journal() else text, err=True)
         for problem in error.problems if isinstance(error, ApiError) else _issues(error):
             if str(problem.get("message")) not in error.message:
                 self.problem(problem)

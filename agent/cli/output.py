@@ -18,13 +18,18 @@ class Painted(NamedTuple):
 Cell = str | Painted
 
 
-class _Missing(str):
-    """A value that is not there: a dash for people and nothing in TSV, where a dash may be a value."""
+class Worded(str):
+    """A value in words for people; TSV has it `raw`."""
 
-    __slots__ = ()
+    raw: str
+
+    def __new__(cls, words: str, raw: object) -> "Worded":
+        worded = super().__new__(cls, words)
+        worded.raw = str(raw)
+        return worded
 
 
-MISSING = _Missing("-")
+MISSING = Worded("-", "")
 """The cell of a value that is not known or not set."""
 
 _GREEN, _YELLOW, _RED, _DIM, _BOLD = "32", "33", "31", "2", "1"
@@ -84,10 +89,10 @@ def aligned(header: Sequence[str], rows: Iterable[Sequence[Cell]], *, color: boo
 
 
 def tsv(header: Sequence[str], rows: Iterable[Sequence[Cell]]) -> Iterator[str]:
-    """The lines of a TSV document with its header; tabs and newlines inside a value are escaped, a missing value is empty."""
+    """The lines of a TSV document with its header and raw values; tabs and newlines in a value are escaped, a missing value is empty."""
     yield "\t".join(title.lower().replace(" ", "_") for title in header)
     for row in rows:
-        yield "\t".join("" if isinstance(_text(cell), _Missing) else printable(_text(cell)) for cell in row)
+        yield "\t".join(printable(text.raw if isinstance(text, Worded) else text) for text in map(_text, row))
 
 
 def size_text(size: Any) -> str:
@@ -97,9 +102,9 @@ def size_text(size: Any) -> str:
     value = float(size)
     for unit in ("B", "KiB", "MiB", "GiB", "TiB"):
         if value < 1024:
-            return f"{value:.1f}".removesuffix(".0") + f" {unit}"
+            return Worded(f"{value:.1f}".removesuffix(".0") + f" {unit}", size)
         value /= 1024
-    return f"{value:.1f}".removesuffix(".0") + " PiB"
+    return Worded(f"{value:.1f}".removesuffix(".0") + " PiB", size)
 
 
 def age_text(seconds: Any) -> str:
@@ -107,11 +112,11 @@ def age_text(seconds: Any) -> str:
     if not isinstance(seconds, int | float):
         return MISSING
     if seconds < 10:
-        return f"{seconds:.1f} s"
+        return Worded(f"{seconds:.1f} s", seconds)
     for size, unit in ((86400, "d"), (3600, "h"), (60, "min")):
         if seconds >= 2 * size:
-            return f"{int(seconds // size)} {unit}"
-    return f"{int(seconds)} s"
+            return Worded(f"{int(seconds // size)} {unit}", seconds)
+    return Worded(f"{int(seconds)} s", seconds)
 
 
 def severity(state: Any, order: Sequence[str]) -> int:
@@ -122,12 +127,17 @@ def severity(state: Any, order: Sequence[str]) -> int:
 def counts_text(counts: Mapping[str, Any], order: Sequence[str]) -> str:
     """`1 degraded, 3 healthy`: worst first, without zeros."""
     named = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity(item[0], order))
-    return ", ".join(f"{n} {state}" for state, n in named) or MISSING
+    return Worded(", ".join(f"{n} {state}" for state, n in named) or MISSING, ",".join(f"{state}={n}" for state, n in named))
+
+
+def more_nodes(count: int, in_trouble: int) -> str:
+    """The line for nodes that a screen has no room for."""
+    return f"and {count} more node{'' if count == 1 else 's'}" + (f", {in_trouble} with trouble" if in_trouble else "")
 
 
 def short(digest: Any, length: int = 12) -> str:
     """The beginning of a digest or key, `-` for none."""
-    return str(digest)[:length] if digest else MISSING
+    return Worded(str(digest)[:length], digest) if digest else MISSING
 
 
 def text_of(value: Any) -> str:

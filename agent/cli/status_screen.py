@@ -12,6 +12,7 @@ from agent.cli.output import (
     age_text,
     aligned,
     counts_text,
+    more_nodes,
     one_line,
     printable,
     severity,
@@ -19,6 +20,7 @@ from agent.cli.output import (
     size_text,
     text_of,
 )
+from agent.cli.selection import EVERYTHING, Selection, is_well
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import advice, told
@@ -34,21 +36,34 @@ def show_status(console: Console) -> None:
     response = console.client().request("GET", "/v1/status")
     if console.output == "json":
         console.json_bytes(response)
-        return
-    document = response.json()
-    if console.output == "tsv":
-        console.table(("kind", "name", "state", "detail"), list(_records(document)))
-        return
-    console.lines(screen(console, document))
+    else:
+        show_selected(console, EVERYTHING, response.json())
 
 
-def screen(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
-    """The lines of the status screen."""
-    yield from _head(console, document)
+def show_selected(console: Console, selection: Selection, whole: Mapping[str, Any]) -> None:
+    """Print what is selected of a status, in the form that was chosen."""
+    if console.output == "json":
+        console.json(selection.of_status(whole))
+    elif console.output == "tsv":
+        console.table(("kind", "name", "state", "detail"), list(_records(selection.of_status(whole))))
+    else:
+        console.lines(screen(console, selection, whole))
+
+
+def screen(console: Console, selection: Selection, whole: Mapping[str, Any], room: int | None = None) -> Iterator[str]:
+    """The lines of the status screen. Of `room` lines the nodes get a quarter, those with trouble first."""
+    document = selection.of_status(whole) if selection.narrows else whole
+    nodes, hidden = document.get("nodes") or [], []
+    if room is not None and not console.verbose and len(nodes) > room // 4 + 1:
+        nodes = sorted(nodes, key=is_well)
+        nodes, hidden = nodes[: room // 4], nodes[room // 4 :]
+    yield from _head(console, whole)
     yield ""
-    yield from _nodes(console, document)
+    yield from _nodes(console, nodes) if nodes else ["no such node"]
+    if hidden:
+        yield more_nodes(len(hidden), sum(not is_well(node) for node in hidden))
     yield ""
-    yield from _luns(console, document)
+    yield from _luns(console, document, selection)
     yield from _conflicts(console, document)
     yield from _problems(console, document)
 
@@ -68,9 +83,9 @@ def _head(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
     )
 
 
-def _nodes(console: Console, document: Mapping[str, Any]) -> list[str]:
+def _nodes(console: Console, nodes: Collection[Mapping[str, Any]]) -> list[str]:
     rows: list[list[Cell]] = []
-    for node in document.get("nodes") or []:
+    for node in nodes:
         state = str(node.get("state", "unknown"))
         apply = str((node.get("apply") or {}).get("state") or "-")
         before = (node.get("last") or {}).get("apply")
@@ -91,13 +106,15 @@ def _nodes(console: Console, document: Mapping[str, Any]) -> list[str]:
     return aligned(header, rows, color=console.colors)
 
 
-def _luns(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
+def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -> Iterator[str]:
     luns = sorted(
         document.get("luns") or [],
         key=lambda lun: (severity(lun.get("state"), LUN_SEVERITY), lun.get("alias") or lun.get("wwid")),
     )
     counts = counts_text(document.get("counts") or {}, LUN_SEVERITY)
-    yield f"{console.paint('LUNS', 'bold')}  {counts if luns else 'none'}"
+    if selection.narrows:
+        counts = f"{len(luns)} selected; the cluster has {counts}"
+    yield f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
     good = [lun for lun in luns if lun.get("state") in ("healthy", "unused")]
     bad = [lun for lun in luns if lun not in good]
     bad_shown = len(bad) if console.verbose else BAD_LUNS_SHOWN
@@ -116,7 +133,7 @@ def _luns(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
                 array or "-",
             ]
         )
-        below.append(list(_bad_cells(console, lun)) if lun in bad else [])
+        below.append(list(_bad_cells(console, lun, also=selection.node if lun in bad else None)) if lun in bad or selection.narrows else [])
     for line, detail in zip(aligned(("",) * 5, rows, color=console.colors, indent="  "), below, strict=True):
         yield line
         yield from detail
@@ -126,12 +143,12 @@ def _luns(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
         yield f"  and {', '.join(parts)}: pathmesh matrix, or pathmesh status -v"
 
 
-def _bad_cells(console: Console, lun: Mapping[str, Any]) -> Iterator[str]:
-    """A line for each node on which the LUN is not healthy: state, redundancy, paths, reasons, and the lost and failed paths by name."""
+def _bad_cells(console: Console, lun: Mapping[str, Any], *, also: str | None) -> Iterator[str]:
+    """A line for each node on which the LUN is not healthy, and `also` for this one: state, paths, reasons, lost and failed paths."""
     cells = lun.get("nodes") or {}
     for name, cell in sorted(cells.items(), key=lambda item: (severity(item[1].get("state"), CELL_SEVERITY), item[0])):
         state = str(cell.get("state", "unknown"))
-        if state in ("healthy", "absent", "unexpected"):
+        if state in ("healthy", "absent", "unexpected") and name != also:
             continue
         words = [f"{printable(name)}:", console.paint(state, state), *_cell_words(console, cell)]
         yield "      " + " ".join(words)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import click
 
-from agent.cli.base import Misuse, WholeNumber
+from agent.cli.base import Misuse, WholeNumber, exits
 from agent.cli.client import AgentClient, quoted
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
@@ -314,3 +314,18 @@ def hint_if_exists(command: str) -> Iterator[None]:
         if error.code == "exists":
             error.hint = f"change it with `{command}`"
         raise
+
+
+@contextmanager
+def unless_done(console: Console, answer: Callable[[], Mapping[str, Any]]) -> Iterator[None]:
+    """End the command well if the agent says that exactly this was done before. `answer()` is what --json gets then."""
+    try:
+        yield
+    except ApiError as error:
+        if error.code != "exists":
+            raise
+        if console.output == "json":
+            console.json({**answer(), "edit": None})
+        else:
+            console.say(f"nothing to change: {error.message}")
+        exits(0)

@@ -211,7 +211,10 @@ class Members:
             raise UsageError(f"{name} has left the cluster", code="not-found", hint="see `pathmesh member ls`")
         if member is None or not member.active:
             raise UsageError(f"no member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
-        if not on and name not in self._picture.config.maintenance:
+        present = self._picture.config.maintenance.get(name)
+        if not on and present is None:
+            return None
+        if on and present is not None and (present.reason, present.expires, expires_seconds) == (reason, None, None):
             return None
         now = time.time()
         expires = None if expires_seconds is None else now + expires_seconds

@@ -24,7 +24,7 @@ class Paths(NamedTuple):
 
 
 class AcceptedPaths(NamedTuple):
-    """The paths by node, the nodes that were left out with the reason's code, and the edit that says so (None in a dry run).
+    """The paths by node, the nodes that were left out with the reason's code, and the edit that says so (None if none is made).
 
     `still_expected` are those of which no path is left, and that should have the LUN all the same: there it stays missing.
     """
@@ -87,6 +87,10 @@ async def accept(
     changes = {
         f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **term} for name, paths in accepted.items()
     }
+    acks = picture.config.acks
+    same = all(key in acks and acks[key][1] == value for key, value in changes.items())
+    if same and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
+        return AcceptedPaths(accepted, left_out, None, still)
     edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
     return AcceptedPaths(accepted, left_out, edit, still)
 

@@ -14,13 +14,22 @@ _HEAD = """\
 
 Everything is one program, `pathmesh`. It asks the agent on this node over its local socket, but for `init`, `join`, `agent`,
 `settings check` and `simulate-host`, which work without one. Results go to standard output, messages to standard error.
-`--json` prints the body of the API's answer, `-o tsv` a table with a header for scripts. Tables have colours on a terminal only.
+`--json` prints the body of the API's answer, `-o tsv` a table with a header for scripts.
+Its values are raw: bytes, seconds, whole digests, lists with commas, nothing for what is not known. Tables have colours on a terminal only.
+Without a terminal `--watch` prints the result anew whenever more than its ages changed.
 
 Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict: a stale digest, or an edit of a section with an open
 conflict.
 
 Every change takes `--digest`, `--reason` and `--dry-run`. Without `--digest` a command reads, changes, and writes with the
 digest it read; a write that is refused because somebody else was faster is not repeated.
+
+A write that is repeated with the same value succeeds with "nothing to change". `add` with other options than those that are there fails,
+and so does `rm` of what is not there: the name may be mistyped. `--expires` counts anew each time. `storage create-vg`
+succeeds only with a group that is new and empty.
+
+The Tab key completes commands, LUNs, nodes, storages, options and their values. The Debian package sets that up; elsewhere put
+`eval "$(_PATHMESH_COMPLETE=bash_source pathmesh)"` into `~/.bashrc`. There are `zsh_source` and `fish_source` too.
 """
 
 

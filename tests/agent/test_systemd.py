@@ -1,6 +1,8 @@
 """Log lines, for people and for collectors."""
 
 import json
+import logging
+import os
 import socket
 import subprocess
 import sys
@@ -10,14 +12,17 @@ from pathlib import Path
 import pytest
 import structlog
 
+from agent.cli.console import Console
 from agent.settings.file import LogSettings
 from agent.systemd import configure, notify
+from store.errors import UsageError
 
 
 @pytest.fixture(autouse=True)
 def as_before() -> Iterator[None]:
     yield
     structlog.reset_defaults()
+    logging.lastResort.setFormatter(None)
 
 
 def test_json_is_one_object_a_line(capsys: pytest.CaptureFixture[str]) -> None:
@@ -92,3 +97,21 @@ main._main = tell
 main.run(types.SimpleNamespace(log=LogSettings()))
 """
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, timeout=60).stdout == "0 0 0\n"
+
+
+@pytest.mark.parametrize("inherited", [False, True])
+def test_the_journal_gets_priorities_and_no_time(
+    capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, inherited: bool
+) -> None:
+    stream = os.fstat(sys.stderr.fileno())
+    monkeypatch.setenv("JOURNAL_STREAM", f"{stream.st_dev}:{stream.st_ino + inherited}")
+    configure(LogSettings())
+    structlog.get_logger().info("started")
+    structlog.get_logger().error("failed", exc_info=ValueError("why"))
+    logging.lastResort.handle(logging.makeLogRecord({"levelname": "WARNING", "msg": "library"}))
+    Console().error(UsageError("cannot start", hint="so"))
+    lines = capfd.readouterr().err.splitlines()
+    if inherited:
+        assert lines[0][:4].isdigit() and not any(line.startswith("<") for line in lines)
+    else:
+        assert [line[:7] for line in lines] == ["<6>[inf", "<3>[err", "<3>Valu", "<4>libr", "<3>path", "<3>  hi"]

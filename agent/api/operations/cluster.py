@@ -8,6 +8,7 @@ from agent.api.requests import etag, json_response, whole
 from agent.api.routes import Access, Operation, ParameterKind, Query
 from agent.node import Node
 from agent.picture.cell_view import cell_json, map_json
+from agent.reports.rendered import rendered_for
 from agent.reports.status import apply_json, node_json, status_body, status_document
 from apply.cells.multipath_map import MapDetail
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
@@ -69,13 +70,7 @@ def _node_name(node: Node, request: Request) -> str:
 
 async def get_render(node: Node, request: Request) -> Response:
     wanted = request.query_params.get("node", node.birth.name)
-    if wanted != node.birth.name:
-        raise UsageError(
-            f"{wanted[:63]} is another node, and each renders for its own multipath-tools",
-            code="other-node",
-            hint=f"ask on {wanted[:63]}: pathmesh render",
-        )
-    return json_response(await node.host.render())
+    return json_response(await (node.host.render() if wanted == node.birth.name else rendered_for(node.picture, wanted)))
 
 
 async def get_apply(node: Node, _: Request) -> Response:
@@ -135,7 +130,11 @@ OPERATIONS = (
     Operation("GET", "/v1/nodes/{name}", get_node, "One node"),
     Operation("GET", "/v1/nodes/{name}/maps", get_node_maps, "A node's maps, path groups and paths"),
     Operation(
-        "GET", "/v1/render", get_render, "What this node would write, the difference, what else an apply would do", query=(Query("node"),)
+        "GET",
+        "/v1/render",
+        get_render,
+        "What a node would write; of this one also the difference, and what else an apply would do",
+        query=(Query("node"),),
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
     Operation("POST", "/v1/apply", post_apply, "Apply again now", W),

@@ -24,7 +24,7 @@ from agent.api.requests import (
 )
 from agent.api.routes import DRY, DRY_REASON, PREVIEW, Access, Operation
 from agent.edits.aside import aside, read_aside
-from agent.edits.lun_references import places_by_wwid
+from agent.edits.lun_references import places_by_wwid, storages_by_wwid
 from agent.edits.placing import placed
 from agent.edits.writer import AT_ONCE, Change, Expected, Refused, problem_json
 from agent.node import Node
@@ -32,7 +32,11 @@ from agent.picture.config_view import ConfigView
 from agent.picture.lun_names import lun_names
 from apply.config.importing.kinds import Kind, instead
 from apply.config.importing.own_format import all_issues, places
+from apply.config.validate import canonical
+from apply.options.lookup import storage_scope
+from apply.options.option import Scope
 from apply.options.problems import Problem
+from apply.options.tables import TABLES
 from apply.options.written import option_name, option_texts
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
 from store.errors import UsageError
@@ -219,7 +223,7 @@ async def patch_defaults(node: Node, request: Request) -> Response:
     return await _change(
         node,
         request,
-        lambda document: {DEFAULTS: _patched(document.get(DEFAULTS), DEFAULTS, body.set, body.delete) or None},
+        lambda document: {DEFAULTS: _patched(document.get(DEFAULTS, {}), DEFAULTS, body.set, body.delete) or None},
         digest,
         body.reason,
     )
@@ -241,7 +245,7 @@ async def post_wwid(node: Node, request: Request) -> Response:
 
     def added(document: Document) -> dict[str, Options | None]:
         key = WWID_PREFIX + lun_names(node.picture).new(body.wwid)
-        return {key: _added(document, key, body.options)}
+        return {key: _added(node, document, key, option_texts(body.options))}
 
     return await _change(node, request, added, digest, body.reason)
 
@@ -284,7 +288,11 @@ async def post_storage(node: Node, request: Request) -> Response:
     body = await body_as(request, StorageBody)
     key = STORAGE_PREFIX + body.id
     return await _change(
-        node, request, lambda document: {key: {"type": body.type.lower()} | _added(document, key, body.options)}, digest, body.reason
+        node,
+        request,
+        lambda document: {key: _added(node, document, key, {"type": body.type.lower()} | option_texts(body.options))},
+        digest,
+        body.reason,
     )
 
 
@@ -365,21 +373,30 @@ def _not_allowed(wwid: str, hint: str) -> UsageError:
     return UsageError(f"LUN {wwid[:140]} is not on the allow-list", code="not-found", hint=hint)
 
 
-def _added(document: Document, key: str, options: Values) -> dict[str, str]:
-    if key in document:
+def _added(node: Node, document: Document, key: str, options: Options) -> Options:
+    """The options of a new section. One that is there with just these, however they are written, stays; else UsageError `exists`."""
+    if key in document and canonical({key: storages_by_wwid({key: options}, node.picture)[key] or {}}).get(key) != document[key]:
         kind, _, name = key.partition("/")
         message = f"LUN {name} is on the allow-list already" if kind == "wwid" else f"there is a storage {name!r} already"
-        raise UsageError(message, code="exists", hint="change it with PATCH (`set`) instead")
-    return option_texts(options)
+        raise UsageError(f"{message}, with other options", code="exists", hint="change it with PATCH (`set`) instead")
+    return options
 
 
 def _patched(options: Options | None, key: str, set_: Values, delete: list[str]) -> dict[str, str]:
     result = dict(options or {})
     for name in delete:
-        if result.pop(name if name in result else option_name(name), None) is None:
+        if result.pop(name if name in result else option_name(name), None) is None and not _could_have(options, key, name):
             raise UsageError(f"{key}: option {name!r} is not set", code="not-found")
     result.update(option_texts(set_))
     return result
+
+
+def _could_have(options: Options | None, key: str, name: str) -> bool:
+    """Whether a section is there and takes this option: removing it again is no fault, but a slip of the pen is."""
+    if options is None:
+        return False
+    scope = storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else Scope(key.partition("/")[0])
+    return scope is not None and option_name(name) in TABLES[scope]
 
 
 W = Access.WRITE

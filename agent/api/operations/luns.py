@@ -101,7 +101,7 @@ async def post_accept(node: Node, request: Request) -> Response:
             ],
             "left_out": [{"node": n, "code": code} for n, code in accepted.left_out.items()],
             "edit": str(dot) if dot else None,
-            "dry_run": dot is None,
+            "dry_run": flag(request, "dry_run"),
         }
     )
 

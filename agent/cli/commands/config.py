@@ -6,11 +6,11 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Group
+from agent.cli.base import Group, exits
 from agent.cli.client import TEXT, AgentClient
 from agent.cli.commands.history import history, revert, rollout
 from agent.cli.console import Console, problem_text
-from agent.cli.errors import ApiError
+from agent.cli.errors import USAGE, ApiError, exit_status
 from agent.cli.output import one_line
 from agent.cli.writes import (
     Write,
@@ -29,11 +29,12 @@ from agent.cli.writes import (
     told_first,
     write_options,
 )
-from store.errors import UsageError
+from store.errors import PathmeshError, UsageError
 from store.section_config import for_people, own_words
 from store.text import read_text
 
 CONFIG = "/v1/config"
+DIFFERS = 1
 
 
 @click.group(cls=Group)
@@ -103,11 +104,20 @@ def apply(console: Console, source: str, write: Write) -> None:
 
 @config.command("diff")
 @click.argument("source", metavar="FILE|-")
+@click.option("--exit-code", is_flag=True, help="Exit as diff does: 0 the same, 1 it differs, 2 and more a failure.")
 @digest_option
 @click.pass_obj
-def diff(console: Console, source: str, digest: str | None) -> None:
+def diff(console: Console, source: str, exit_code: bool, digest: str | None) -> None:
     """Show what `config apply` would change, and what it would refuse, without writing."""
-    _replace(console, source, read_document(source, own_words), Write(digest, None, True))
+    try:
+        answer = _replace(console, source, read_document(source, own_words), Write(digest, None, True))
+    except PathmeshError as error:
+        if not exit_code:
+            raise
+        console.error(error)
+        exits(max(exit_status(error), USAGE))
+    if exit_code and answer["changed"]:
+        exits(DIFFERS)
 
 
 @config.command("import")
@@ -237,12 +247,13 @@ def _put(client: AgentClient, text: str, write: Write, digest: str, *, empty: bo
     return answer
 
 
-def _replace(console: Console, source: str, text: str, write: Write) -> None:
+def _replace(console: Console, source: str, text: str, write: Write) -> dict[str, Any]:
     client = console.client()
     digest = digest_for(client, write)
     with naming(source):
         answer = told_first(console, write, lambda write: _put(client, text, write, digest, empty=names_nothing(source)))
     report(console, answer)
+    return answer
 
 
 def _remarks(body: Mapping[str, Any]) -> str:

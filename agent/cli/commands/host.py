@@ -9,6 +9,7 @@ from agent.cli.base import Command, exits
 from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import Cell, Painted, aligned, one_line, printable, short, text_of
+from store.errors import UsageError
 
 APPLY_TIMEOUT_SECONDS = 120.0
 """A reconfigure may take a minute with dead paths, and is verified after that."""
@@ -19,8 +20,17 @@ APPLY_TIMEOUT_SECONDS = 120.0
 @click.option("--diff", is_flag=True, help="Show the difference to the files that are there now.")
 @click.pass_obj
 def render(console: Console, node: str | None, diff: bool) -> None:
-    """Show the files that a node would write for multipathd, without writing them."""
+    """Show the files that a node would write for multipathd, without writing them.
+
+    Of another node they are what the configuration gives for its multipath-tools. What it keeps beside that, such as the names of maps
+    in use, and --diff are shown on that node only.
+    """
     body = console.get("/v1/render", {"node": node})
+    if "other_node" in body:
+        if diff:
+            raise UsageError(f"only {node} knows the files that it has now", code="other-node", hint=f"on {node}: pathmesh render --diff")
+        tools = f"its multipath-tools {body['tools_version']}" if body["tools_version"] else "the newest multipath-tools (it told of none)"
+        console.say(f"for {node} and {tools}, without what only that host knows")
     files = body.get("files") or {}
     if console.output == "json":
         console.json(body)

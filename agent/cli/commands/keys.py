@@ -8,6 +8,7 @@ import click
 from agent.cli.base import Group
 from agent.cli.commands.trust import tell_falls, with_new_keys
 from agent.cli.console import Console
+from agent.cli.output import text_of
 from agent.cli.writes import Write, check_digest, read_document, write_options
 from store.errors import listed
 from store.section_config import own_words
@@ -79,6 +80,9 @@ def accept(console: Console, source: str, write: Write) -> None:
 def _tell(console: Console, body: Mapping[str, Any]) -> None:
     if console.output == "json":
         console.json(body)
+    elif console.output == "tsv":
+        names = ("node", "state", "waiting_for", "request")
+        console.table(names, [[text_of(body[name]) for name in names]])
     elif body["request"]:
         console.lines([body["request"]])
         console.say(f"{body['node']} is heard by nobody until this is given to `pathmesh key accept -` on another admin node")

@@ -9,8 +9,10 @@ from agent.cli.base import Group, Misuse
 from agent.cli.client import AgentClient, quoted
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, age_text, aligned, one_line, severity, size_text, text_of
+from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, Worded, age_text, aligned, one_line, severity, size_text, text_of
+from agent.cli.selection import LUN_STATES, Selection
 from agent.cli.status_screen import paths_text
+from agent.cli.watching import show_list, watch_options
 from agent.cli.writes import (
     EDITS,
     WWIDS,
@@ -39,31 +41,58 @@ def lun() -> None:
 
 
 @lun.command("ls")
+@click.option(
+    "--state", type=click.Choice([*LUN_STATES, "disabled"]), metavar="S", help="Only LUNs in this state, as a whole or on a node."
+)
+@click.option("--node", metavar="N", help="Only the LUNs of this node, with their state there.")
+@watch_options
 @click.pass_obj
-def list_luns(console: Console) -> None:
-    """List the allow-listed LUNs with their health."""
-    body = console.get(WWIDS)
-    if console.output == "json":
-        console.json(body)
+def list_luns(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
+    """List the allow-listed LUNs with their health.
+
+    \b
+    Example:
+      pathmesh lun ls --state degraded --node n3
+    """
+    selection = Selection(state, node)
+    if console.output == "json" and not (selection.narrows or watch):
+        console.json(console.get(WWIDS))
         return
-    seen = {entry.get("wwid"): entry for entry in console.get("/v1/status").get("luns") or ()}
-    rows: list[list[Cell]] = []
-    for section in body["wwids"]:
-        options, health = section["options"], seen.get(section["wwid"], {})
-        state = str(health.get("state", "unknown"))
-        rows.append(
-            [
-                section["wwid"],
-                options.get("alias", MISSING),
-                Painted("disabled", "dim") if _disabled(options) else Painted(state, state),
-                str(health.get("size_bytes") or "") if console.output == "tsv" else size_text(health.get("size_bytes")),
-                " ".join(str(health[name]).strip() for name in ("vendor", "product") if health.get(name)) or MISSING,
-                text_of(health.get("expected_nodes")),
-                text_of(options.get("comment")),
-            ]
-        )
     header = ("WWID", "ALIAS", "STATE", "SIZE", "ARRAY", "EXPECTED ON", "COMMENT")
-    console.table(header, rows, empty="no LUN is allow-listed: see `pathmesh lun scan`, then `pathmesh lun add WWID`")
+    empty = "no such LUN" if selection.narrows else "no LUN is allow-listed: see `pathmesh lun scan`, then `pathmesh lun add WWID`"
+    show_list(console, interval if watch else None, lambda: _selected(console, selection), header, _list_rows, empty=empty)
+
+
+def _selected(console: Console, selection: Selection) -> dict[str, Any]:
+    """The allow-list with the LUNs that are selected, each with what the list shows of its health."""
+    body, status = console.get(WWIDS), console.get("/v1/status")
+    selection.check(status["nodes"])
+    seen = {entry["wwid"]: entry for entry in status["luns"]}
+    luns = []
+    for section in body["wwids"]:
+        health = seen.get(section["wwid"], {"state": "unknown", "nodes": {}})
+        state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
+        if _disabled(section["options"]):
+            health["state"] = state = "disabled"
+        if selection.has_lun(health):
+            facts = {name: health.get(name) for name in ("size_bytes", "vendor", "product", "expected_nodes")}
+            luns.append({**section, "state": state, **facts})
+    return {**body, "wwids": luns}
+
+
+def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
+    return [
+        [
+            entry["wwid"],
+            entry["options"].get("alias", MISSING),
+            Painted(entry["state"], "dim" if entry["state"] == "disabled" else entry["state"]),
+            size_text(entry["size_bytes"]),
+            " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry[name]) or MISSING,
+            text_of(entry["expected_nodes"]),
+            text_of(entry["options"].get("comment")),
+        ]
+        for entry in body["wwids"]
+    ]
 
 
 @lun.command("show")
@@ -193,14 +222,14 @@ def scan(console: Console) -> None:
     rows: list[list[Cell]] = []
     for entry in body["luns"]:
         nodes = entry.get("nodes") or {}
-        size = entry.get("size_bytes")
+        paths = [f"{name}:{(seen or {}).get('paths', '?')}" for name, seen in sorted(nodes.items())]
         rows.append(
             [
                 str(entry["wwid"]),
                 text_of(str(entry.get("vendor") or "").strip()),
                 text_of(str(entry.get("product") or "").strip()),
-                str(size or "") if console.output == "tsv" else size_text(size),
-                ", ".join(f"{name}:{(seen or {}).get('paths', '?')}" for name, seen in sorted(nodes.items())),
+                size_text(entry.get("size_bytes")),
+                Worded(", ".join(paths), ",".join(paths)),
                 "local" if entry.get("local") else "",
             ]
         )
@@ -244,6 +273,8 @@ def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | N
         console.say(f"{entry['node']}: left out ({entry['code']})")
     if write.dry_run:
         console.say("dry run: nothing was written")
+    elif answer.get("edit") is None:
+        console.say("nothing to change")
 
 
 def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:

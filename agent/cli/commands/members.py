@@ -9,8 +9,8 @@ from agent.cli.base import Command, Group, Misuse
 from agent.cli.client import quoted
 from agent.cli.commands import trust
 from agent.cli.console import Console
-from agent.cli.output import Cell, Painted, age_text, short, text_of
-from agent.cli.writes import Duration, Write, check_digest, write_options
+from agent.cli.output import Cell, Painted, Worded, age_text, short, text_of
+from agent.cli.writes import Duration, Write, check_digest, unless_done, write_options
 from store.errors import PathmeshError
 
 TOKENS = "/v1/members/tokens"
@@ -37,11 +37,10 @@ def list_members(console: Console) -> None:
     if console.output == "json":
         console.json(body)
         return
-    plain = console.output == "tsv"
     rows: list[list[Cell]] = []
     for entry in body["members"]:
         state, liveness = str(entry.get("state", "unknown")), text_of(entry.get("liveness"))
-        label = f"{state} (maintenance)" if entry.get("maintenance") and not plain else state
+        label = Worded(f"{state} (maintenance)", state) if entry.get("maintenance") else state
         actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
         rows.append(
             [
@@ -49,8 +48,8 @@ def list_members(console: Console) -> None:
                 text_of(entry.get("role")),
                 Painted(label, state),
                 Painted(liveness, liveness),
-                actor if plain else short(actor, 8),
-                ("" if age is None else str(age)) if plain else age_text(age),
+                short(actor, 8),
+                age_text(age),
                 text_of(entry.get("endpoints")),
             ]
         )
@@ -94,7 +93,7 @@ def maintenance(console: Console, name: str, state: str, expires: int | None, wr
     elif write.dry_run:
         console.say(f"dry run: maintenance of {name} would be {state}, nothing was written")
     elif answer.get("edit") is None:
-        console.say(f"{name} is not in maintenance: nothing to change")
+        console.say(f"{name} is {'in maintenance already' if state == 'on' else 'not in maintenance'}: nothing to change")
     else:
         until = (answer.get("maintenance") or {}).get("expires")
         console.say(f"maintenance of {name} is {state}{f' until {until}' if until else ''}")
@@ -187,9 +186,10 @@ def level(console: Console, wanted: int | None, write: Write) -> None:
         body = client.get(LEVEL)
     else:
         check_digest(client, write)
-        if not write.dry_run and console.output != "json":
-            _say_changes(console, client.request("PUT", LEVEL, query={"dry_run": "true"}, body=write.body(level=wanted)).json())
-        body = client.request("PUT", LEVEL, query=write.flags, body=write.body(level=wanted)).json()
+        with unless_done(console, lambda: {**client.get(LEVEL), "dry_run": write.dry_run}):
+            if not write.dry_run and console.output != "json":
+                _say_changes(console, client.request("PUT", LEVEL, query={"dry_run": "true"}, body=write.body(level=wanted)).json())
+            body = client.request("PUT", LEVEL, query=write.flags, body=write.body(level=wanted)).json()
     if console.output == "json":
         console.json(body)
         return
@@ -232,7 +232,8 @@ def _remove(console: Console, name: str, write: Write) -> None:
         console.say(f"dry run: {name} ({found.get('role')}, {found.get('state')}) would be removed, nothing was written")
         return
     query = {"reason": write.reason}
-    response = client.request("DELETE", f"/v1/members/{quoted(name)}", query=query)
+    with unless_done(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
+        response = client.request("DELETE", f"/v1/members/{quoted(name)}", query=query)
     if console.output == "json":
         console.json_bytes(response)
     else:

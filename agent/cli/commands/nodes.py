@@ -8,7 +8,9 @@ import click
 from agent.cli.base import Command, Group, Misuse
 from agent.cli.client import quoted
 from agent.cli.console import Console
-from agent.cli.output import Cell, Painted, age_text, aligned, printable, size_text, text_of
+from agent.cli.output import Cell, Painted, Worded, age_text, aligned, printable, size_text, text_of
+from agent.cli.selection import NODE_STATES, Selection
+from agent.cli.watching import show_list, watch_options
 
 _PATH_ROLES = {
     "active": "healthy",
@@ -26,28 +28,44 @@ def node() -> None:
 
 
 @node.command("ls")
+@click.option("--state", type=click.Choice(NODE_STATES), metavar="S", help="Only nodes that are in this state, or whose apply or a map is.")
+@click.option("--node", metavar="N", help="Only this node.")
+@watch_options
 @click.pass_obj
-def list_nodes(console: Console) -> None:
-    """List the nodes with the state of their agent, their multipathd and their configuration."""
-    body = console.get("/v1/nodes")
-    if console.output == "json":
-        console.json(body)
-        return
+def list_nodes(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
+    """List the nodes with the state of their agent, their multipathd and their configuration.
+
+    \b
+    Example:
+      pathmesh node ls --state offline
+    """
+    selection = Selection(state, node)
+
+    def look() -> dict[str, Any]:
+        body = console.get("/v1/nodes")
+        selection.check(body["nodes"])
+        return {**body, "nodes": list(filter(selection.has_node, body["nodes"]))}
+
+    header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE")
+    show_list(console, interval if watch else None, look, header, _list_rows, empty="no such node" if selection.narrows else "no nodes")
+
+
+def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
     rows: list[list[Cell]] = []
     for entry in body["nodes"]:
         state, apply = str(entry.get("state", "unknown")), text_of((entry.get("apply") or {}).get("state"))
         rows.append(
             [
                 str(entry["node"]),
-                Painted(f"{state} (maintenance)" if entry.get("maintenance") and console.output != "tsv" else state, state),
+                Painted(Worded(f"{state} (maintenance)", state) if entry.get("maintenance") else state, state),
                 text_of(entry.get("role")),
                 Painted(apply, apply),
                 text_of(entry.get("daemon")),
                 text_of(entry.get("tools_version")),
-                _age(console, entry),
+                age_text(entry.get("age_seconds")),
             ]
         )
-    console.table(("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE"), rows, empty="no nodes")
+    return rows
 
 
 @node.command("maps")
@@ -86,11 +104,6 @@ def dump(console: Console, sections: tuple[str, ...]) -> None:
     if unknown:
         raise Misuse(f"no section {unknown[0]!r} in the dump: it has {', '.join(sorted(body))}")
     console.json({section: body[section] for section in sections})
-
-
-def _age(console: Console, entry: Mapping[str, Any]) -> str:
-    age = entry.get("age_seconds")
-    return ("" if age is None else str(age)) if console.output == "tsv" else age_text(age)
 
 
 def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:

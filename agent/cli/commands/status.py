@@ -1,20 +1,43 @@
 """`pathmesh status`."""
 
+from functools import partial
+from typing import Any
+
 import click
 
 from agent.cli.base import Command
 from agent.cli.console import Console
-from agent.cli.status_screen import show_status
+from agent.cli.selection import LUN_STATES, NODE_STATES, Selection
+from agent.cli.status_screen import screen, show_selected, show_status
+from agent.cli.watching import keep_showing, watch_options
 
 
 @click.command(cls=Command)
+@click.option("--state", type=click.Choice(sorted({*LUN_STATES, *NODE_STATES})), metavar="S", help="Only LUNs and nodes in this state.")
+@click.option("--node", metavar="N", help="Only this node, its LUNs and its problems.")
+@watch_options
 @click.pass_obj
-def status(console: Console) -> None:
+def status(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
     """Show the cluster on one screen: nodes, LUNs with the bad ones first, conflicts and problems.
+
+    --state and --node select as in `lun ls` and `node ls`. The state of the cluster and its counts are always those of the whole.
 
     \b
     Examples:
       pathmesh status
+      pathmesh status --node n3 --watch
       pathmesh status --json | jq -r .cluster_state
     """
-    show_status(console)
+    selection = Selection(state, node)
+
+    def look() -> Any:
+        document = console.get("/v1/status")
+        selection.check(document["nodes"])
+        return document
+
+    if watch:
+        keep_showing(console, interval, look, partial(show_selected, console, selection), partial(screen, console, selection))
+    elif selection.narrows:
+        show_selected(console, selection, look())
+    else:
+        show_status(console)

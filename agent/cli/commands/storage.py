@@ -8,7 +8,7 @@ import click
 from agent.cli.base import Group, Misuse
 from agent.cli.client import quoted
 from agent.cli.console import Console
-from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, counts_text, size_text, text_of
+from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, counts_text, size_text, text_of
 from agent.cli.writes import (
     EDITS,
     STORAGES,
@@ -49,7 +49,8 @@ def list_storages(console: Console) -> None:
         rows.append([entry["id"], entry["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
     for entry in theirs:
         luns = text_of([str(lun["wwid"]) for lun in entry["luns"]])
-        rows.append([str(entry["id"]), str(entry["type"]), text_of(entry["nodes"]), MISSING, f"Proxmox VE's own, on {luns}"])
+        owned = Worded(f"Proxmox VE's own, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
+        rows.append([str(entry["id"]), str(entry["type"]), text_of(entry["nodes"]), MISSING, owned])
     console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty="no storage is configured")
 
 
@@ -129,6 +130,8 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
     answer = console.client().request("POST", "/v1/portals/allow", query={"dry_run": "true" if dry_run else None}, body=body).json()
     if console.output == "json":
         console.json(answer)
+    elif not dry_run and answer["edit"] is None:
+        console.say("nothing to change")
     else:
         done = f"{'revoked' if revoke else 'allowed'}: {text_of(answer['portals'])}"
         console.say(f"dry run: would be {done}" if dry_run else done)
@@ -152,7 +155,8 @@ def status(console: Console, storage_id: str | None) -> None:
     else:
         nodes = entries[0].get("status") or {}
         rows = [_on_node(name, nodes[name]) for name in sorted(nodes)]
-        console.table(("NODE", "STATE", "SIZE", "FREE", "ACTIVE", "WHY"), rows, empty=f"{storage_id} is used on no node")
+        header = ("NODE", "STATE", "SIZE", "FREE", "ACTIVE", "WHY", *(["VOLUMES"] if console.output == "tsv" else []))
+        console.table(header, [row[: len(header)] for row in rows], empty=f"{storage_id} is used on no node")
         for name, found in sorted(nodes.items()):
             if active := (found.get("vg") or {}).get("active_names"):
                 console.say(f"active on {name}: {text_of(active)}")
@@ -178,11 +182,14 @@ def _summary(entry: Mapping[str, Any]) -> list[Cell]:
 
 def _on_node(name: str, found: Mapping[str, Any]) -> list[Cell]:
     group, sessions = found.get("vg") or {}, found.get("sessions") or {}
-    why = [str(reason) for reason in found.get("reasons") or ()]
-    why += [f"no session at {portal}" for portal in sessions.get("missing") or ()]
-    active = f"{group.get('active_volumes')} of {group.get('volumes')}" if group.get("size_bytes") else MISSING
-    state = str(found.get("state"))
-    return [name, Painted(state, state), size_text(group.get("size_bytes")), size_text(group.get("free_bytes")), active, text_of(why)]
+    reasons, portals = [str(reason) for reason in found.get("reasons") or ()], sessions.get("missing") or ()
+    why = Worded(text_of(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals]))
+    state, size = str(found.get("state")), group.get("size_bytes")
+    if not size:
+        return [name, Painted(state, state), MISSING, MISSING, MISSING, why, MISSING]
+    free, active, count = (group.get(field) for field in ("free_bytes", "active_volumes", "volumes"))
+    sizes = size_text(size), Worded("0 B", 0) if free == 0 else size_text(free)
+    return [name, Painted(state, state), *sizes, Worded(f"{active} of {count}", active), why, text_of(count)]
 
 
 @storage.command("volumes")

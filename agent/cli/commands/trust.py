@@ -10,7 +10,19 @@ import click
 from agent.cli.base import Command
 from agent.cli.client import quoted
 from agent.cli.console import Console
-from agent.cli.writes import Write, check_digest, edit_text, guarding, interactive, names_nothing, naming, read_document, write_options
+from agent.cli.output import Worded
+from agent.cli.writes import (
+    Write,
+    check_digest,
+    edit_text,
+    guarding,
+    interactive,
+    names_nothing,
+    naming,
+    read_document,
+    unless_done,
+    write_options,
+)
 from store.errors import PathmeshError, listed
 from store.section_config import for_people, own_words, parse, to_document
 from store.section_config import write as write_text
@@ -53,7 +65,8 @@ def evict(console: Console, name: str, write: Write) -> None:
     """
     client, path = console.client(), f"/v1/members/{quoted(name)}"
     check_digest(client, write)
-    answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
+    with unless_done(console, lambda: {"retired": name, "dry_run": write.dry_run}):
+        answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
     if console.output != "json":
         tell_falls(console, answer)
     if not write.dry_run:
@@ -77,7 +90,7 @@ def fallen(console: Console, confirm: bool, write: Write) -> None:
     body = console.get(FALLEN)
     if console.output != "json":
         rows = [
-            [e["edit"] if console.output == "tsv" else edit_text(e["edit"]), e["author"], listed(e["keys"], 5), e["reason"]]
+            [Worded(edit_text(e["edit"]), e["edit"]), e["author"], Worded(listed(e["keys"], 5), ",".join(e["keys"])), e["reason"]]
             for e in body["edits"]
         ]
         console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), rows, empty="nothing fell")

@@ -205,10 +205,10 @@ def test_an_escape_of_an_array_never_reaches_the_terminal(fake_agent: Any) -> No
 
 def test_the_matrix_joins_all_pages_worst_first(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {f"wwid/{LUN_A}": {"alias": "vmpool-a"}}
-    assert run("matrix").stdout.splitlines() == [
-        f"KIND           RESOURCE{' ' * 27}ALIAS     STATE     n1           n2",
-        f"multipath.map  {LUN_A}  vmpool-a  degraded  healthy 2/2  degraded 1/2 single",
-        f"multipath.map  {LUN_B}  -         healthy   healthy 2/2  healthy 2/2",
+    assert run("matrix", "-v").stdout.splitlines() == [
+        f"KIND           RESOURCE{' ' * 27}ALIAS     STATE     n2                   n1",
+        f"multipath.map  {LUN_A}  vmpool-a  degraded  degraded 1/2 single  healthy 2/2",
+        f"multipath.map  {LUN_B}  -         healthy   healthy 2/2          healthy 2/2",
     ]
     body = json.loads(run("matrix", "--json").stdout)
     assert len(body["resources"]) == 2
@@ -238,8 +238,8 @@ def flagged(fake_agent: Any, *flags: str) -> None:
 def test_flags_are_marked_in_the_matrix_and_told_below_it(run: Run, fake_agent: Any) -> None:
     fake_agent.document = {f"wwid/{LUN_A}": {"alias": "vmpool-a"}}
     flagged(fake_agent, "merged-luns", "of-a-newer-version\x1b[2J")
-    lines = run("matrix").stdout.splitlines()
-    assert [line.split("  ")[-1] for line in lines[1:3]] == ["degraded 1/2 single !", "healthy 2/2 !"]
+    lines = run("matrix", "-v", "--node", "n2", env={"COLUMNS": "1000"}).stdout.splitlines()
+    assert [line.split("  ")[-1].strip() for line in lines[1:3]] == ["degraded 1/2 single !", "healthy 2/2 !"]
     assert [line.partition(":")[0] for line in lines[3:]] == [
         "",
         "! merged-luns",
@@ -279,12 +279,12 @@ def test_the_matrix_says_why_a_cell_is_not_well_although_its_paths_are(run: Run,
     cell = fake_agent.status["luns"][0]["nodes"]["n2"]
     fake_agent.status["luns"][0]["nodes"]["n2"] = {**cell, "state": "failed", "reasons": ["merged-luns"]}
     screen = run("matrix").stdout
-    assert "failed 2/2 !" in screen and "! merged-luns: data at risk" in screen
+    assert "FAIL 2/2!" in screen and "! merged-luns: data at risk" in screen
 
 
 def test_watching_redraws_in_place_on_a_terminal(fake_agent: Any) -> None:
-    seen = on_a_terminal(fake_agent, "matrix", "--watch", "--interval", "0.1", until="Ctrl-C ends\x1b[K\r\n\x1b[0J\x1b[H", NO_COLOR="1")
-    assert seen.startswith("\x1b[?7l\x1b[2J\x1b[HKIND")
+    seen = on_a_terminal(fake_agent, "matrix", "--watch", "--interval", "0.1", until="Ctrl-C ends\r\n\x1b[0J\x1b[H", NO_COLOR="1")
+    assert seen.startswith("\x1b[?7l\x1b[2J\x1b[H\x1b[KRESOURCE")
     assert seen.endswith("\x1b[?7h")
 
 
@@ -412,7 +412,7 @@ def test_a_state_that_is_not_known_shows_what_it_was_and_claims_no_paths(run: Ru
     gone = {**cell, "state": "unknown", "reasons": ["offline"], "missing_paths": [], "last": {"state": "degraded"}}
     fake_agent.status["luns"][1]["nodes"] = {"n1": fake_agent.status["luns"][0]["nodes"]["n1"], "n2": gone}
     assert "      n2: unknown (offline) was degraded" in run("status").stdout.splitlines()
-    assert run("matrix").stdout.splitlines()[1].endswith("healthy 2/2  unknown (was degraded)")
+    assert run("matrix", "-v").stdout.splitlines()[1].endswith("unknown (was degraded)  healthy 2/2")
 
 
 def test_the_problems_of_storages_are_messages(run: Run) -> None:
@@ -434,6 +434,12 @@ def test_lun_scan(run: Run) -> None:
         ("render --diff", "+new"),
         ("apply", "state    in-sync"),
         ("node maps n2 -o tsv", f"n2\t{LUN_A}\tvmpool-a\thealthy\t1\tfc:a>b\tsdb\tactive\tready\tactive"),
+        ("storage status -o tsv", f"san-lvm\tlvm\tdegraded\tn1\tsan:{LUN_A}\tdegraded=1,healthy=1"),
+        ("storage status san-lvm -o tsv", f"n1\thealthy\t{2**40}\t{2**39}\t3\t\t7"),
+        ("storage status tgt -o tsv", "n1\tdegraded\t\t\t\tsession-missing,no-session=10.0.2.10:3260\t"),
+        ("storage volumes san -o tsv", f"san:{LUN_A}\tvmpool-a\t{2**40}\thealthy\tpv:vm\tn2 mount:/srv"),
+        ("lun scan -o tsv", f"{LUN_B}\tLIO-ORG\tdisk\t67108864\tn1:2,n2:1\t"),
+        ("node ls -o tsv", "n2\tonline\teditor\tfailed\tnot-installed\t\t0.4"),
         ("render -o tsv", "90-pathmesh.conf\t1\tdefaults {"),
         ("apply -o tsv", "in-sync\td\td\t2026-07-03T12:45:00Z\t"),
     ],

@@ -312,7 +312,7 @@ def test_render_shows_what_is_written(hosted: Any) -> None:
     assert shown["files"] == {"90-pathmesh.conf": main} and shown["diff"] == "" and shown["skipped"] == []
     assert hosted.get("/v1/render?node=n1")["files"] == shown["files"]
     answer = hosted.ask("GET", "/v1/render?node=n2")
-    assert answer.status == 422 and answer.json["code"] == "other-node"
+    assert answer.status == 404 and answer.json["code"] == "not-found"
 
 
 def test_render_shows_no_header_that_an_apply_would_not_write(hosted: Any) -> None:

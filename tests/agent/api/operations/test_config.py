@@ -54,7 +54,7 @@ def test_a_lun_is_added_changed_and_removed(api: Any) -> None:
     assert WWID in found["detail"]
     assert api.get(path)["options"] == {"alias": "vmpool-a"}
     assert api.get("/v1/config/wwids")["wwids"] == [{"wwid": WWID, "options": {"alias": "vmpool-a"}}]
-    refused(api.write("PATCH", path, {"delete": ["comment"]}), 404, "not-found")
+    refused(api.write("PATCH", path, {"delete": ["coment"]}), 404, "not-found")
     written(api.write("PATCH", path, {"set": {"comment": "shelf 2"}, "delete": ["alias"]}))
     assert api.get(path)["options"] == {"comment": "shelf 2"}
     written(api.write("DELETE", path + "?reason=sold"))
@@ -65,7 +65,7 @@ def test_a_storage_is_added_changed_and_removed(api: Any) -> None:
     path = "/v1/config/storages/san"
     refused(api.ask("GET", path), 404, "not-found")
     written(api.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath", "options": {}}))
-    refused(api.write("POST", "/v1/config/storages", {"id": "san", "type": "multipath"}), 409, "exists")
+    refused(api.write("POST", "/v1/config/storages", {"id": "san", "type": "fc"}), 409, "exists")
     written(api.write("PATCH", path, {"set": {"nodes": "n1"}}))
     assert api.get(path) | {"digest": ""} == {"digest": "", "id": "san", "type": "multipath", "options": {"nodes": "n1"}}
     assert api.get("/v1/config/storages")["storages"] == [{"id": "san", "type": "multipath", "options": {"nodes": "n1"}}]

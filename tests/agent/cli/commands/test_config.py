@@ -315,3 +315,12 @@ def test_an_editor_that_does_not_exist_says_so(run: Run, configured: Any, tmp_pa
 @pytest.fixture(autouse=True)
 def own_temporary_directory(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr("tempfile.tempdir", os.fspath(tmp_path))
+
+
+def test_diff_exits_as_diff_does_if_asked(run: Run, configured: Any, tmp_path: Path) -> None:
+    texts = (configured.text, f"wwid: {LUN_B}\n", "nonsense\n", "")
+    assert [run("config", "diff", "-", input=text).exit_code for text in texts] == [0, 0, 1, 1]
+    for output in ("table", "json", "tsv"):
+        assert [run("config", "diff", "-", "--exit-code", "-o", output, input=text).exit_code for text in texts] == [0, 1, 2, 2]
+    assert run("config", "diff", "-", "--exit-code", "--socket", str(tmp_path / "none"), input=texts[0]).exit_code == 3
+    assert run("config", "diff", "-", "--exit-code", "--digest", "0" * 8, input=texts[0]).exit_code == 4

@@ -1,0 +1,68 @@
+"""What a Tab offers."""
+
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
+LUN_B = "360014050000000100004000800000000"
+
+
+def offered(run: Any, line: str) -> list[str]:
+    words = ["pathmesh", *line.split(" ")]
+    result = run(env={"_PATHMESH_COMPLETE": "bash_complete", "COMP_WORDS": "\n".join(words), "COMP_CWORD": str(len(words) - 1)})
+    assert (result.exit_code, result.stderr) == (0, "")
+    return [each.removeprefix("plain,") for each in result.stdout.split()]
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        ("stat", "status"),
+        ("lun ls --wa", "--watch"),
+        ("lun ls --state deg", "degraded"),
+        ("lun show ", "pool"),
+        ("lun rm pool 36", LUN_A),
+        ("lun add ", LUN_B),
+        ("status --node ", "n1 n2"),
+        ("member maintenance ", "n1 n2"),
+        ("init --name ", ""),
+        ("storage status ", "san-lvm tgt"),
+        ("storage add l", "lvm"),
+        ("storage add lvm x vg", "vgname="),
+        ("defaults set poll", "polling-interval="),
+        ("lun set pool poll", ""),
+        ("lun set pool no_path_retry=q", "no_path_retry=queue"),
+        ("lun set pool no-path-retry = q", "queue"),
+        ("lun set pool nodes =", "n1 n2"),
+        ("lun set pool nodes = n1,", "n1,n2"),
+        ("lun set pool nodes = n1 ali", "alias="),
+        (f"lun unset {LUN_A} ", "alias"),
+        ("config apply sa", "file,sa"),
+    ],
+)
+def test_what_is_offered(run: Any, fake_agent: Any, line: str, words: str) -> None:
+    fake_agent.document = {f"wwid/{LUN_A}": {"alias": "pool"}, "wwid/odd;name": {}}
+    assert offered(run, line) == words.split()
+    assert fake_agent.writes() == []
+
+
+def test_without_an_agent_it_is_silent_and_knows_the_options(run: Any, tmp_path: Path) -> None:
+    assert offered(run, f"--socket {tmp_path}/none status --node ") == []
+    assert offered(run, f"--socket {tmp_path}/none lun set x ali") == ["alias="]
+
+
+@pytest.mark.parametrize(("shell", "part"), [("bash", "nospace"), ("zsh", '-S ""'), ("fish", "fish_complete")])
+def test_a_script_is_printed_with_status_0(run: Any, shell: str, part: str) -> None:
+    result = run(env={"_PATHMESH_COMPLETE": f"{shell}_source"})
+    assert result.exit_code == 0 and part in result.stdout
+    if shell == "bash":
+        subprocess.run(["bash", "-n"], input=result.stdout, text=True, check=True, timeout=30)
+
+
+@pytest.mark.parametrize("instruction", ["csh_source", "bash_complete"])
+def test_what_no_script_asks_is_refused(run: Any, instruction: str) -> None:
+    result = run(env={"_PATHMESH_COMPLETE": instruction})
+    assert result.exit_code == 1 and "bash_source" in result.stderr

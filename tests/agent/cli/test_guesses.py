@@ -1,0 +1,35 @@
+"""Words of other programs lead to ours."""
+
+from typing import Any
+
+import pytest
+
+
+@pytest.mark.parametrize(
+    ("guess", "meant"),
+    [
+        ("history", "'pathmesh config history'"),
+        ("diff", "'pathmesh config diff'"),
+        ("undo", "'pathmesh config revert'"),
+        ("remove x", "'pathmesh lun rm', 'pathmesh storage rm'"),
+        ("get", "'pathmesh lun show'"),
+        ("restart", "'systemctl restart pathmesh'"),
+        ("luns", "'lun'"),
+        ("lun remove x", "'rm'"),
+        ("lun history", "'pathmesh config history'"),
+        ("lun help", "'pathmesh lun --help'"),
+        ("config get", "'show'"),
+        ("defaults list", "'show'"),
+        ("node delete n2", "'pathmesh member retire'"),
+        ("node maintenance", "'pathmesh member maintenance'"),
+        ("cluster join", "'pathmesh join'"),
+    ],
+)
+def test_the_command_is_named_and_not_run(run: Any, fake_agent: Any, guess: str, meant: str) -> None:
+    result = run(*guess.split())
+    assert (result.exit_code, fake_agent.requests) == (2, [])
+    assert f"; did you mean {meant}" in result.stderr
+
+
+def test_nobody_is_led_to_remove_something_else(run: Any) -> None:
+    assert "did you mean" not in run("key", "remove").stderr

@@ -1,0 +1,81 @@
+"""Commands that only a whole agent can answer: repeated writes, and the files of another node."""
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from agent.disk.bootstrap import init
+from apply.cells.node_facts import NodeFacts
+from scripts.cluster.nodes import wait_for
+from store.replica.level import LEVEL
+
+A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: Any, plant_edits: Any) -> Iterator[Any]:
+    settings = settings_in(tmp_path_factory.mktemp("whole"))
+    init(settings, "n1", "san")
+    sections = ({f"wwid/{A}": {"alias": "pool", "comment": "x"}}, {"storage/san": {"type": "multipath"}}, {"defaults": {"verbosity": "3"}})
+    plant_edits(settings, dict(zip(("n2", "n3", "n4"), sections, strict=True)))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("agent.api.catching_up.WAIT_SECONDS", 0)
+        with live_node(settings, luns=(A, B)) as running:
+            wait_for("the map", lambda: running.get(f"/v1/luns/{A}")["nodes"]["n1"].get("paths", {}).get("usable"), 20)
+            yield running
+
+
+@pytest.fixture
+def pathmesh(run: Any, node: Any) -> Any:
+    return lambda line: run("--socket", str(node.settings.api.socket), *line.split())
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "lun accept pool --node n1",
+        f"lun add 0x{B[1:]} --alias other no_path_retry=FAIL",
+        "lun set pool no-path-retry=5",
+        "lun unset pool comment",
+        "defaults unset verbosity",
+        "storage add LVM vms vgname=vms base=san:pool nodes=n2,n1",
+        "storage set san --delete nodes",
+        "storage allow 127.0.0.9",
+        "member maintenance n2 on --reason HBA",
+        "member retire n3",
+        "member evict n4",
+        f"cluster level --raise {LEVEL}",
+    ],
+)
+def test_the_same_write_again_changes_nothing(pathmesh: Any, node: Any, line: str) -> None:
+    first = pathmesh(line)
+    assert first.exit_code == 0, first.stderr
+    edits = node.get("/v1/status")["config"]["edits"]
+    again = pathmesh(line)
+    assert again.exit_code == 0 and "nothing to change" in again.stderr, again.stderr
+    printed = pathmesh(f"{line} --json").stdout.splitlines()  # the agent of this process logs there too
+    (answer,) = (json.loads(each) for each in printed if each.startswith("{"))
+    assert (answer["edit"], answer["dry_run"]) == (None, False)
+    assert node.get("/v1/status")["config"]["edits"] == edits
+
+
+@pytest.mark.parametrize(
+    "line",
+    [f"lun add {A}", f"lun add {A} --alias x", f"lun add {A} nonsense=1", "storage add fc san", "lun unset pool alais", "lun rm polo"],
+)
+def test_another_value_or_a_slip_is_refused(pathmesh: Any, line: str) -> None:
+    result = pathmesh(line)
+    assert result.exit_code == 1 and "fault of the agent" not in result.stderr
+
+
+def test_the_files_of_another_node_are_for_its_tools(pathmesh: Any, node: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert pathmesh("defaults set recheck-wwid=yes").exit_code == 0
+    newest = pathmesh("render --node n2")
+    assert "recheck_wwid" in newest.stdout and "the newest multipath-tools" in newest.stderr
+    monkeypatch.setattr(node.node.picture, "node_facts", lambda name: NodeFacts(tools_version="0.7.9" if name == "n2" else "0.9.4"))
+    old = pathmesh("render --node n2")
+    assert A in old.stdout and "recheck_wwid" not in old.stdout and "0.7.9 knows no recheck-wwid" in old.stderr
+    diff = pathmesh("render --node n2 --diff")
+    assert diff.exit_code == 1 and "on n2: pathmesh render --diff" in diff.stderr
