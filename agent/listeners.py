@@ -14,7 +14,7 @@ class Listeners:
     def __init__(self, settings: ApiSettings) -> None:
         self._settings = settings
         self._local: socket.socket | None = None
-        self._page: socket.socket | None = None
+        self._ports: dict[str, socket.socket] = {}
 
     def local(self) -> socket.socket:
         """The local socket. Raises what `bind_socket` does."""
@@ -24,16 +24,23 @@ class Listeners:
 
     def page(self, listen: str) -> socket.socket:
         """The page's port; `listen` is the same each time. Raises what `bind_port` does."""
-        if self._page is None:
-            self._page = bind_port(listen)
-        return self._page.dup()
+        return self._port("page", listen)
+
+    def metrics(self, listen: str) -> socket.socket:
+        """The same of the metrics' port."""
+        return self._port("metrics", listen)
+
+    def _port(self, use: str, listen: str) -> socket.socket:
+        if use not in self._ports:
+            self._ports[use] = bind_port(listen)
+        return self._ports[use].dup()
 
     def close(self) -> None:
         """Wait for nobody any more. The socket's file is removed if it was made here, and only once: later it may be another agent's."""
-        if self._page is not None:
-            self._page.close()
+        while self._ports:
+            self._ports.popitem()[1].close()
         if self._local is not None:
             with contextlib.suppress(OSError):
                 self._settings.socket.unlink()
             self._local.close()
-        self._local = self._page = None
+        self._local = None

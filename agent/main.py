@@ -48,7 +48,7 @@ from agent.settings.file import Settings
 from agent.systemd import configure, forbid_core_dumps, notify
 from agent.web.app import WebApp
 from agent.web.page import page_files
-from agent.web.serving import PageService
+from agent.web.serving import PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.join.server import JoinServer
@@ -97,6 +97,7 @@ async def _main(settings: Settings) -> None:
 async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Event) -> None:
     """Until the agent is to stop, or to go on with new keys."""
     async with opened(settings, listeners) as (node, server, local_socket, page, keeper):
+        ports = [each for each in (page, _metrics(node, listeners)) if each is not None]
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
@@ -109,8 +110,7 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     group.create_task(node.address.run(), name="address"),
                 ]
                 serving = [group.create_task(server.serve(sockets=[local_socket]), name="api")]
-                if page is not None:
-                    serving.append(group.create_task(page.run(), name="web"))
+                serving += [group.create_task(port.run(), name="web") for port in ports]
                 gc.collect()
                 gc.freeze()
                 notify("READY=1")
@@ -122,8 +122,8 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     listeners.close()
                 log.info("stopping" if stopping.is_set() else "starting again with new keys")
                 server.finish()
-                if page is not None:
-                    page.finish()
+                for port in ports:
+                    port.finish()
                 for task in (*tasks, *ends):
                     task.cancel()
                 await asyncio.wait(serving, timeout=3)
@@ -131,6 +131,14 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     task.cancel()
         except* PathmeshError as faults:
             raise _first(faults) from None
+
+
+def _metrics(node: Node, listeners: Listeners) -> PortService | None:
+    if node.settings.metrics.listen is None:
+        return None
+    from agent.web.metrics_port import MetricsService
+
+    return MetricsService(node.settings.metrics.listen, listeners.metrics, node)
 
 
 class RunningAgent(NamedTuple):

@@ -22,6 +22,7 @@ from agent.picture.shared_answer import SharedAnswer
 from agent.picture.skew import ClockSkew
 from agent.settings.file import Settings
 from gossip.runner import Runner
+from store.codes.entry import Code
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,3 +50,6 @@ class Node:
     keys: Rekeying
     address: OwnAddress
     status: SharedAnswer = field(default_factory=SharedAnswer)
+    metrics: SharedAnswer = field(default_factory=SharedAnswer)
+    unserved: dict[Code, str] = field(default_factory=dict)
+    """Why a port that the settings name is not served."""

@@ -27,6 +27,7 @@ from agent.api.operations import (
     luns,
     matrix,
     membership,
+    monitoring,
     options,
     overrides,
     recording,
@@ -50,6 +51,7 @@ async def get_openapi(_: Node, __: Request) -> Response:
 OPERATIONS: tuple[Operation, ...] = (
     *cluster.OPERATIONS,
     *matrix.OPERATIONS,
+    *monitoring.OPERATIONS,
     *luns.OPERATIONS,
     *storages.OPERATIONS,
     *membership.OPERATIONS,

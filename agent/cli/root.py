@@ -7,6 +7,8 @@ from agent.cli.base import Root, global_options
 SECTIONS = {
     "Look": {
         "status": "agent.cli.commands.status:status",
+        "check": "agent.cli.commands.check:check",
+        "metrics": "agent.cli.commands.metrics:metrics",
         "matrix": "agent.cli.commands.matrix:matrix",
         "node": "agent.cli.commands.nodes:node",
         "events": "agent.cli.commands.events:events",
@@ -55,7 +57,22 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
     ctx.exit()
 
 
-root = Root(
+class _Program(Root):
+    """A wrong option before `check` ends as one behind it does."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        words = list(args)
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as fault:
+            if next((word for word in words if word in self.places), None) != "check":
+                raise
+            from agent.cli.commands.check import misused
+
+            misused(ctx, fault, words)
+
+
+root = _Program(
     name="pathmesh",
     sections=SECTIONS,
     params=[
@@ -86,6 +103,6 @@ root = Root(
 
     Every command asks the agent on this node, over its local socket. Results go to standard output, messages to standard error.
 
-    Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict.
+    Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict; `check` has its own.
     """,
 )

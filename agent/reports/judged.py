@@ -24,6 +24,11 @@ _MOST = 20
 
 def judgement(node: Node, *, at_work: bool = False) -> Judgement:
     """Whether somebody must act, why, and what they should do. `at_work`: this node counts although it is in maintenance."""
+    return judge(evidence(node, at_work=at_work))
+
+
+def evidence(node: Node, *, at_work: bool = False) -> Evidence:
+    """All that this judgement goes by."""
     picture, hosts = node.picture, node.writer.hosts
     config, maintained, own = picture.config, set(picture.maintenance()), standing(node)
     counts_here = at_work and node.birth.name in maintained
@@ -33,22 +38,20 @@ def judgement(node: Node, *, at_work: bool = False) -> Judgement:
         name: reporter for name, reporter in picture.reporters().items() if name not in maintained and reporter is not Reporter.LEFT
     }
     fresh = [name for name, reporter in reporters.items() if reporter is Reporter.FRESH]
-    return judge(
-        Evidence(
-            rows=picture.rows_counting(node.birth.name) if counts_here else {kind: picture.rows(kind) for kind in KINDS},
-            reporters=reporters,
-            notes={name: [*picture.node_facts(name).notes, *_set_back(node, name)] for name in fresh if not _needs_nothing(node, name)},
-            problems=(
-                *config.problems,
-                *without_effect(config.model, hosts),
-                *islice(ignored(config.model, hosts), _MOST),
-                *islice(mistyped(config.model, hosts), _MOST),
-            ),
-            conflicts=config.conflicts,
-            own=own,
-            recent=recent(node, {each.code for each in own}),
-            name_of=config.model.name_of,
-        )
+    return Evidence(
+        rows=picture.rows_counting(node.birth.name) if counts_here else {kind: picture.rows(kind) for kind in KINDS},
+        reporters=reporters,
+        notes={name: [*picture.node_facts(name).notes, *_set_back(node, name)] for name in fresh if not _needs_nothing(node, name)},
+        problems=(
+            *config.problems,
+            *without_effect(config.model, hosts),
+            *islice(ignored(config.model, hosts), _MOST),
+            *islice(mistyped(config.model, hosts), _MOST),
+        ),
+        conflicts=config.conflicts,
+        own=own,
+        recent=recent(node, {each.code for each in own}),
+        name_of=config.model.name_of,
     )
 
 

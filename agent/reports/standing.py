@@ -55,9 +55,8 @@ def recent(node: Node, codes: Collection[Code]) -> list[Finding]:
 
 
 def _page(node: Node) -> list[Finding]:
-    """Whether the web page is served, where it should be."""
-    fault = node.logins.fault
-    return [finding(WEB_FAILED, fault)] if fault else []
+    """Whether the web page and the metrics are served, where they should be."""
+    return [finding(code, fault) for code, fault in {WEB_FAILED: node.logins.fault, **node.unserved}.items() if fault]
 
 
 def _membership(node: Node) -> Iterator[Finding]:

@@ -18,6 +18,7 @@ from agent.settings.kinds import (
     DaemonSocket,
     Endpoint,
     Flag,
+    ListenAddress,
     Loopback,
     Matching,
     Mode,
@@ -153,6 +154,21 @@ class WebSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class MetricsSettings:
+    """Metrics for Prometheus."""
+
+    listen: str | None = field(
+        default=None,
+        metadata=_about(
+            ListenAddress(),
+            "Where `GET /metrics` is served, and nothing else. It has no login and no TLS: whoever reaches it reads the names of LUNs.",
+            shown="off",
+            example="192.0.2.11:7948",
+        ),
+    )
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class MultipathSettings:
     """How this node drives its own multipathd."""
 
@@ -276,6 +292,7 @@ class Settings:
     gossip: GossipSettings = field(default_factory=GossipSettings)
     api: ApiSettings = field(default_factory=ApiSettings)
     web: WebSettings = field(default_factory=WebSettings)
+    metrics: MetricsSettings = field(default_factory=MetricsSettings)
     multipath: MultipathSettings = field(default_factory=MultipathSettings)
     proxmox: ProxmoxSettings = field(default_factory=ProxmoxSettings)
     log: LogSettings = field(default_factory=LogSettings)
@@ -293,6 +310,7 @@ TABLES: dict[str, type[Any]] = {
     "gossip": GossipSettings,
     "api": ApiSettings,
     "web": WebSettings,
+    "metrics": MetricsSettings,
     "multipath": MultipathSettings,
     "proxmox": ProxmoxSettings,
     "log": LogSettings,

@@ -1,7 +1,7 @@
 """What a setting accepts: each kind parses a TOML value to its type and says in words what it expected."""
 
 import re
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -160,6 +160,20 @@ class Endpoint(_Plain):
         if not self.wildcard and found[1] in WILDCARDS:
             raise ValueError
         return found[0]
+
+
+class ListenAddress(Endpoint):
+    """ADDRESS:PORT to listen at; no name, for the agent would have to wait for DNS."""
+
+    def __init__(self) -> None:
+        super().__init__("", wildcard=True)
+        self.expected = '"ADDRESS:PORT" with an IP address (IPv6 in [], 0.0.0.0 for all) or localhost, and a port from 1 to 65535'
+
+    def parse(self, value: object) -> str:
+        found = super().parse(value)
+        if (host := found.rpartition(":")[0]) != "localhost":
+            ip_address(host.strip("[]"))
+        return found
 
 
 class Loopback(Endpoint):

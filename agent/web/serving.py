@@ -1,9 +1,10 @@
-"""The page's place in the process: its port, and what keeps it from being served."""
+"""The ports of the page and the metrics in the process, and what keeps one from being served."""
 
 import asyncio
 import contextlib
 import os
 import socket
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 
 import structlog
@@ -30,17 +31,17 @@ def bind_port(listen: str) -> socket.socket:
     return bound
 
 
-class PageService:
+class PortService(ABC):
     """Serves `app` at `listen` (`HOST:PORT`), on the socket that `port` gives for it; `finishing` ends answers without end."""
 
-    def __init__(
-        self, listen: str, port: Callable[[str], socket.socket], logins: Logins, app: ASGIApp, finishing: Callable[[], None]
-    ) -> None:
-        self._listen, self._port, self._logins = listen, port, logins
+    what: str
+
+    def __init__(self, listen: str, port: Callable[[str], socket.socket], app: ASGIApp, finishing: Callable[[], None]) -> None:
+        self._listen, self._port = listen, port
         self._app, self._finishing = app, finishing
         self._server: LocalServer | None = None
         self._finished = asyncio.Event()
-        logins.ended = self._estrange
+        self._failed = False
 
     async def run(self) -> None:
         """Serve until `finish`. A port that is taken is tried again, and the rest goes on."""
@@ -63,12 +64,33 @@ class PageService:
         try:
             bound = self._port(self._listen)
         except OSError as fault:
-            if not self._logins.fault:
-                log.warning("the web page is not served", address=self._listen, why=os.strerror(fault.errno or 0))
-            self._logins.fault = f"web.listen {self._listen}: {os.strerror(fault.errno or 0)}: the web page is not served"
+            if not self._failed:
+                log.warning(f"{self.what} is not served", address=self._listen, why=os.strerror(fault.errno or 0))
+            self._failed = True
+            self._tell(os.strerror(fault.errno or 0))
             return None
-        self._logins.fault = ""
+        self._tell("")
         return bound
+
+    @abstractmethod
+    def _tell(self, why: str) -> None:
+        """Let the status say why the port cannot be used; empty once it can."""
+
+
+class PageService(PortService):
+    """Serves the web page."""
+
+    what = "the web page"
+
+    def __init__(
+        self, listen: str, port: Callable[[str], socket.socket], logins: Logins, app: ASGIApp, finishing: Callable[[], None]
+    ) -> None:
+        super().__init__(listen, port, app, finishing)
+        self._logins = logins
+        logins.ended = self._estrange
+
+    def _tell(self, why: str) -> None:
+        self._logins.fault = why and f"web.listen {self._listen}: {why}: the web page is not served"
 
     def _estrange(self, session_id: str) -> None:
         if self._server is not None:

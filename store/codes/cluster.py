@@ -242,6 +242,13 @@ NAMES_UNAVAILABLE = ALARMS.code(
     "der Namensdienst des Hosts antwortet nicht, darum ist unbekannt, ob ein Benutzer schreiben darf",
     "try again; `getent passwd` and `getent group` ask it too, and root can write on the node meanwhile",
 )
+METRICS_FAILED = ALARMS.code(
+    "metrics-failed",
+    WARNING,
+    "the port for metrics cannot be used; the agent goes on without it and tries again",
+    "der Port für Metriken ist nicht benutzbar; der Agent läuft ohne ihn weiter und versucht es wieder",
+    "free the port, or set `metrics.listen` to another one and restart the agent",
+)
 WEB_FAILED = ALARMS.code(
     "web-failed",
     WARNING,

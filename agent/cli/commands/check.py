@@ -1,0 +1,102 @@
+"""`pathmesh check`: a monitoring plugin. Whatever goes wrong with it is one line on standard output, and UNKNOWN."""
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any, NoReturn
+
+import click
+
+from agent.cli.base import Command, exits
+from agent.cli.console import Console
+from agent.cli.output import one_line
+from store.errors import PathmeshError
+
+STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
+"""In the order of their exit statuses."""
+TIMEOUT_SECONDS = 8.0
+"""NRPE gives up after ten."""
+SUMMARY_BYTES = 800
+"""NRPE 2 carries 1024 bytes, and the performance data come last."""
+
+
+class _Plugin(Command):
+    """To a monitoring system the usual exit status of a wrong argument, 2, means CRITICAL."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        words = list(args)
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as fault:
+            misused(ctx, fault, words)
+
+
+def misused(ctx: click.Context, fault: click.UsageError, words: Sequence[str]) -> NoReturn:
+    """End as a plugin does that was called wrongly, with these words."""
+    said = _unknown(f"{fault.format_message().removesuffix('.')}; see pathmesh check --help")
+    _end(ctx.ensure_object(Console), said, checkmk="--checkmk" in words)
+
+
+def _once(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
+    """Of two values click would take the last, and the first would pass for checked."""
+    if len(values) > 1 or not all(value.strip() for value in values):
+        raise click.BadParameter("it takes one name, once")
+    return values[0] if values else None
+
+
+@click.command(cls=_Plugin)
+@click.option("--lun", metavar="LUN", multiple=True, callback=_once, help="Only this LUN, or NVMe subsystem.")
+@click.option("--node", metavar="NODE", multiple=True, callback=_once, help="Only this node.")
+@click.option("--storage", metavar="ID", multiple=True, callback=_once, help="Only this storage and its LUNs.")
+@click.option("--checkmk", is_flag=True, help="One line for each LUN, as a local check of Checkmk.")
+@click.pass_obj
+def check(console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool) -> None:
+    """Check the cluster as a plugin of Nagios or Icinga does: one line, with performance data.
+
+    Exit status: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN. No agent, an old picture and a wrong argument are UNKNOWN.
+
+    \b
+    Examples:
+      pathmesh check
+      pathmesh check --node n2 --lun vmpool-a
+      pathmesh check --checkmk
+    """
+    query = {"lun": lun, "node": node, "storage": storage, "luns": "true" if checkmk else None}
+    try:
+        said = console.client(TIMEOUT_SECONDS).get("/v1/check", query)
+        for each in (said, *said.get("luns", ())):
+            _local_check(each)  # all can be read before anything is printed
+    except PathmeshError as fault:
+        said = _unknown(fault.message)
+    except Exception as fault:  # Python's own exit status for it, 1, means WARNING
+        said = _unknown(f"the check itself failed: {fault!r}")
+    _end(console, said, checkmk=checkmk)
+
+
+def _unknown(why: str) -> dict[str, Any]:
+    return {"status": "UNKNOWN", "summary": one_line(why), "values": {}}
+
+
+def _end(console: Console, said: Mapping[str, Any], *, checkmk: bool) -> NoReturn:
+    if console.output == "json":
+        console.json(said)
+    elif checkmk:
+        console.lines(map(_local_check, said.get("luns") or [said]))
+    elif console.output == "tsv":
+        console.table(["status", "summary", *said["values"]], [[said["status"], said["summary"], *map(str, said["values"].values())]])
+    else:
+        values = " ".join(f"{name}={value};;;0" for name, value in said["values"].items())
+        console.lines([f"PATHMESH {said['status']} - {_summary(said)}" + (f" | {values}" if values else "")])
+    exits(STATUSES.index(said["status"]))
+
+
+def _local_check(said: Mapping[str, Any]) -> str:
+    """The service is named by the WWID: it keeps its history when the alias changes."""
+    name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", said["id"]) if "id" in said else "Pathmesh"
+    values = "|".join(f"{name}={value}" for name, value in said["values"].items())
+    return f'{STATUSES.index(said["status"])} "{name}" {values or "-"} {_summary(said)}'
+
+
+def _summary(said: Mapping[str, Any]) -> str:
+    """Without a bar: behind one begin the performance data."""
+    text = one_line(said["summary"]).replace("|", "/").encode(errors="replace")
+    return text[:SUMMARY_BYTES].decode(errors="ignore") + ("..." if len(text) > SUMMARY_BYTES else "")

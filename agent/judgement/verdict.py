@@ -1,0 +1,165 @@
+"""The judgement as monitoring systems want it: one of four statuses, one line, some numbers. Pure."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from enum import IntEnum
+from typing import NamedTuple
+
+import msgspec
+
+from agent.judgement.cluster import RESOURCES, Evidence, Judgement, judge
+from agent.judgement.parts import WITH_PATHS
+from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
+from apply.health.classify import PathClass
+from store.codes.entry import Code, Severity
+from store.errors import listed
+from store.health.detail import Detail
+from store.health.matrix import CellState, Reporter, RollUp, Row, ShownCell
+
+_NAMED = 3
+_MESSAGE_CHARACTERS = 200
+_NOT_KNOWN = frozenset({RollUp.UNKNOWN, RollUp.PENDING})
+_HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
+
+
+class Status(IntEnum):
+    """The exit statuses of a monitoring plugin."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+
+
+class Verdict(NamedTuple):
+    """`summary` says why; `values` are counts by name."""
+
+    status: Status
+    summary: str
+    values: dict[str, int]
+
+
+class _Counted(Detail, frozen=True):
+    paths: PathCounts = msgspec.field(default_factory=no_paths)
+
+
+class _Ailing(NamedTuple):
+    """A LUN with findings, on the node where it has the fewest paths; `others` more nodes have findings too."""
+
+    usable: int
+    node: str
+    others: int
+    row: Row
+
+    def codes(self) -> list[Code]:
+        return [each.code for each in self.row.findings if self.node in each.nodes and each.severity is not Severity.INFO]
+
+
+def standing(evidence: Evidence) -> Judgement:
+    """The judgement without what went wrong lately, which worsens nothing."""
+    return judge(replace(evidence, recent=()) if evidence.recent else evidence)
+
+
+def status_of(judged: Judgement) -> Status:
+    """What is not known hides no fault of a LUN, and is never OK."""
+    severities = {each.severity for each in judged.findings}
+    if Severity.ERROR in severities or judged.state in (RollUp.PARTIAL, RollUp.FAILED):
+        return Status.CRITICAL
+    if judged.state in _NOT_KNOWN:
+        return Status.UNKNOWN
+    return Status.WARNING if Severity.WARNING in severities or judged.state is RollUp.DEGRADED else Status.OK
+
+
+def verdict(evidence: Evidence) -> Verdict:
+    """The LUNs with the fewest usable paths are named first, then what else was found."""
+    judged = standing(evidence)
+    rows = [row for kind in WITH_PATHS for row in evidence.rows[kind].values()]
+    values = _values(evidence, judged, rows)
+    status = status_of(judged)
+    said = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, judged, rows)]
+    if evidence.recent:
+        said.append(f"lately: {listed([each.code for each in evidence.recent], _NAMED)}")
+    return Verdict(status, "; ".join(said), values)
+
+
+def lun_verdict(row: Row, evidence: Evidence) -> Verdict:
+    """The same of one LUN. That nobody needs it does not make one OK that is nowhere."""
+    status, summary, values = verdict(evidence)
+    if status is Status.OK and not any(_usable(row.nodes[node]) for node in evidence.reporters):
+        status, summary = Status.UNKNOWN, f"{evidence.name_of(row.id)}: not in use, and no usable path is known"
+    return Verdict(status, summary, {name: value for name, value in values.items() if not name.startswith("luns")})
+
+
+def _usable(shown: ShownCell) -> int | None:
+    """None where nobody knows."""
+    if shown.cell is not None and shown.state in _HAS_MAP:
+        return shown.cell.read(_Counted).paths["usable"]
+    return 0 if shown.state is CellState.MISSING else None
+
+
+def _values(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> dict[str, int]:
+    states, severities = Counter(row.state for row in rows), Counter(each.severity for each in judged.findings)
+    paths = [
+        usable
+        for row in rows
+        for node, shown in row.nodes.items()
+        if node in evidence.reporters and _needed(row, node) and (usable := _usable(shown)) is not None
+    ]
+    return {
+        "luns": len(rows),
+        **{f"luns_{state}": states[state] for state in (RollUp.DEGRADED, RollUp.PARTIAL, RollUp.FAILED, RollUp.UNKNOWN)},
+        "nodes": len(evidence.reporters),
+        "nodes_silent": sum(reporter is not Reporter.FRESH for reporter in evidence.reporters.values()),
+        "errors": severities[Severity.ERROR],
+        "warnings": severities[Severity.WARNING],
+        **({"paths_min": min(paths)} if paths else {}),
+    }
+
+
+def _needed(row: Row, node: str) -> bool:
+    """Whether it matters how many paths the node has to it."""
+    spare = row.nodes[node].state in (CellState.MISSING, CellState.UNEXPECTED)
+    return not spare or any(node in each.nodes for each in row.findings)
+
+
+def _well(evidence: Evidence, rows: Sequence[Row], values: dict[str, int]) -> list[str]:
+    used = [row for row in rows if row.state is not RollUp.UNUSED]
+    if not used:
+        return [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]
+    what = evidence.name_of(used[0].id) if len(used) == 1 else f"{len(used)} LUNs"
+    where = next(iter(evidence.reporters)) if values["nodes"] == 1 else f"{values['nodes']} nodes"
+    return [f"{what} healthy on {where}"]
+
+
+def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Iterator[str]:
+    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (each.usable, each.row.id))
+    yield from (_lun_words(each, evidence.name_of(each.row.id)) for each in ailing[:_NAMED])
+    if len(ailing) > _NAMED:
+        yield f"and {len(ailing) - _NAMED} more"
+    told = {code for each in ailing[:_NAMED] for code in each.codes()}
+    rest = [each for each in judged.findings if each.severity is not Severity.INFO and each.code not in told]
+    yield from (f"{each.message[:_MESSAGE_CHARACTERS]} ({each.code})" for each in rest[:_NAMED])
+    if len(rest) > _NAMED:
+        yield f"and {len(rest) - _NAMED} more: see pathmesh status"
+    if suspect := [name for name, reporter in evidence.reporters.items() if reporter is Reporter.SUSPECT]:
+        yield f"no answer from {listed(suspect, _NAMED)}"
+    elif not ailing and not rest:
+        unwell = [evidence.name_of(row.id) for kind in RESOURCES for row in evidence.rows[kind].values() if row.state is judged.state]
+        yield f"{judged.state}: {listed(unwell, _NAMED)}"
+
+
+def _ailing(row: Row) -> _Ailing | None:
+    nodes = {node for each in row.findings if each.severity is not Severity.INFO for node in each.nodes if node in row.nodes}
+    known = [(usable, node) for node in nodes if (usable := _usable(row.nodes[node])) is not None]
+    return _Ailing(*min(known), len(known) - 1, row) if known else None
+
+
+def _lun_words(ailing: _Ailing, name: str) -> str:
+    cell = ailing.row.nodes[ailing.node].cell
+    detail = cell.read(MapDetail) if cell is not None else MapDetail()
+    total = max(detail.paths["expected"] or 0, detail.paths["visible"])
+    down = [*(path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id), *detail.missing_paths]
+    where = f"{ailing.node} and {ailing.others} more" if ailing.others else ailing.node
+    paths = f"{ailing.usable} of {total} paths" if total else "no path"
+    return f"{name} on {where}: {paths} ({', '.join(ailing.codes())})" + (f", down: {listed(down, 1)}" if down else "")

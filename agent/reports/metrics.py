@@ -1,0 +1,163 @@
+"""This node's own cells and a few values of the cluster, in Prometheus' text format. What is not known has no sample."""
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from prometheus_client import CollectorRegistry, generate_latest
+from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
+
+from agent import __version__
+from agent.judgement.cluster import Evidence
+from agent.judgement.parts import lun_by_lun, of_node
+from agent.judgement.verdict import Status, lun_verdict, standing, status_of
+from agent.node import Node
+from agent.reports.check import of_storage, outdated, snapshot
+from agent.reports.status import node_json
+from agent.reports.storages import storages_json
+from apply.cells.multipath_map import MapDetail
+from apply.config.model import Model
+from apply.health.outcome import ApplyState
+from store.codes.finding import Finding
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import CellState, Reporter, ShownCell, count_states
+
+_STATUS = "0 OK, 1 warning, 2 critical, 3 unknown"
+_OF_PATHS = {
+    "status": f"How the {{}} is on this node: {_STATUS}.",
+    "paths_usable": "Paths to the {} that this node can use.",
+    "paths_expected": "Paths to the {} that this node should have.",
+    "paths_failed": "Paths to the {} that are there and have failed.",
+    "paths_missing": "Expected paths to the {} that are gone.",
+}
+METRICS = {
+    "up": "Whether the agent answered.",
+    "report_timestamp_seconds": "When these values were taken.",
+    "build_info": "The versions of Pathmesh and multipath-tools.",
+    "node_status": f"How this node is: {_STATUS}.",
+    "node_maintenance": "Whether this node is in maintenance.",
+    "node_apply_state": "How this host stands against the configuration: 1 for its state.",
+    "node_luns": "LUNs of this node, by state.",
+    "node_findings": "Findings on this node.",
+    **{f"lun_{name}": words.format("LUN") for name, words in _OF_PATHS.items()},
+    "lun_size_bytes": "The size of the LUN as this node sees it.",
+    **{f"subsystem_{name}": words.format("NVMe subsystem") for name, words in _OF_PATHS.items()},
+    "storage_status": f"How the storage and its LUNs are on this node: {_STATUS}.",
+    "storage_size_bytes": "The size of the volume group.",
+    "storage_free_bytes": "What is free in the volume group.",
+    "storage_sessions": "iSCSI sessions of this node.",
+    "storage_sessions_expected": "iSCSI sessions that this node should have.",
+    "cluster_status": f"How the cluster is, as this node sees it: {_STATUS}.",
+    "cluster_luns": "LUNs of the cluster, by state.",
+    "cluster_nodes": "Members that are not in maintenance.",
+    "cluster_nodes_silent": "Those of them of which this node has no fresh report.",
+    "cluster_conflicts": "Sections of the configuration with concurrent values.",
+    "cluster_findings": "Findings on the configuration.",
+}
+"""All gauges, by their names behind `pathmesh_`."""
+
+
+class _Scrape(Collector):
+    """The samples of one moment. No status is known on a node whose picture is `old`."""
+
+    def __init__(self, cluster: str, node: str, *, old: bool) -> None:
+        self.node, self.old = node, old
+        self._labels = {"cluster": cluster, "node": node}
+        self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", words) for name, words in METRICS.items()}
+
+    def add(self, name: str, value: float | None, /, **labels: str) -> None:
+        if value is not None:
+            family = self._families[name]
+            family.add_sample(family.name, self._labels | labels, value)
+
+    def status(self, name: str, evidence: Evidence, /, **labels: str) -> None:
+        self.add(name, Status.UNKNOWN if self.old else status_of(standing(evidence)), **labels)
+
+    def findings(self, name: str, findings: Iterable[Finding]) -> None:
+        counts = Counter((each.code, each.severity.value, each.about.value) for each in findings)
+        for (code, severity, about), count in counts.items():
+            self.add(name, count, code=code, severity=severity, about=about)
+
+    def collect(self) -> list[GaugeMetricFamily]:
+        return [family for family in self._families.values() if family.samples]
+
+
+async def metrics_text(node: Node) -> bytes:
+    """The text, in version 0.0.4 of the format; it is made beside the event loop."""
+    whole, name = await snapshot(node), node.birth.name
+    scrape = _Scrape(node.birth.cluster_name, name, old=bool(outdated(whole)))
+    scrape.add("up", 1)
+    scrape.add("report_timestamp_seconds", time.time())
+    if name in node.picture.node_names():
+        _host(scrape, node_json(node, name))
+    storages = [each for each in storages_json(node) if name in each["status"]]
+    return await asyncio.to_thread(_text, scrape, whole, node.picture.config.model, storages)
+
+
+def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:
+    own = of_node(whole, scrape.node)
+    scrape.status("node_status", own)
+    scrape.findings("node_findings", standing(own).findings)
+    for row, part in lun_by_lun(own):
+        shown = whole.rows[row.kind][row.id].nodes[scrape.node]
+        detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
+        kind, labels = "subsystem", {"nqn": row.id}
+        if row.kind == MULTIPATH_MAP:
+            lun = model.luns.get(row.id)
+            kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
+            scrape.add("lun_size_bytes", detail.size_bytes, **labels)
+        judged = lun_verdict(row, part).status if part.reporters else Status.OK  # else this node is in maintenance
+        scrape.add(f"{kind}_status", Status.UNKNOWN if scrape.old else judged, **labels)
+        for name, count in _paths(shown, detail).items():
+            scrape.add(f"{kind}_paths_{name}", count, **labels)
+    for storage in storages:
+        _storage(scrape, own, storage)
+    _cluster(scrape, whole)
+    registry = CollectorRegistry()
+    registry.register(scrape)
+    return generate_latest(registry)
+
+
+def _host(scrape: _Scrape, told: Mapping[str, Any]) -> None:
+    scrape.add("build_info", 1, version=__version__, tools_version=told["tools_version"] or "")
+    scrape.add("node_maintenance", told["maintenance"])
+    for state in (*map(str, ApplyState), "unknown"):
+        scrape.add("node_apply_state", told["apply"]["state"] == state, state=state)
+    for shown in CellState:
+        if shown is not CellState.ABSENT:
+            scrape.add("node_luns", told["cells"].get(shown, 0), state=shown.value)
+
+
+def _paths(shown: ShownCell, detail: MapDetail) -> dict[str, int | None]:
+    if shown.state in (CellState.UNKNOWN, CellState.PENDING):
+        return {}
+    paths = detail.paths
+    usable = 0 if shown.state is CellState.MISSING else paths["usable"]
+    return {"usable": usable, "expected": paths["expected"], "failed": paths["failed"], "missing": len(detail.missing_paths)}
+
+
+def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
+    here, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
+    scrape.status("storage_status", of_storage(own, storage), **labels)
+    if here["state"] != CellState.UNKNOWN:
+        group, sessions = here.get("vg", {}), here.get("sessions", {})
+        scrape.add("storage_size_bytes", group.get("size_bytes"), **labels)
+        scrape.add("storage_free_bytes", group.get("free_bytes"), **labels)
+        scrape.add("storage_sessions", sessions.get("there"), **labels)
+        scrape.add("storage_sessions_expected", sessions.get("expected"), **labels)
+
+
+def _cluster(scrape: _Scrape, whole: Evidence) -> None:
+    if scrape.old:
+        return
+    judged = standing(whole)
+    scrape.add("cluster_status", status_of(judged))
+    for state, count in count_states(whole.rows[MULTIPATH_MAP].values()).items():
+        scrape.add("cluster_luns", count, state=state)
+    scrape.add("cluster_nodes", len(whole.reporters))
+    scrape.add("cluster_nodes_silent", sum(reporter is not Reporter.FRESH for reporter in whole.reporters.values()))
+    scrape.add("cluster_conflicts", len(whole.conflicts))
+    scrape.findings("cluster_findings", (each for each in judged.findings if not each.nodes))

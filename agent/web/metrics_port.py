@@ -1,0 +1,29 @@
+"""The port that Prometheus scrapes. It asks for no login, so it has the metrics and nothing else of the API."""
+
+import socket
+from collections.abc import Callable
+from functools import partial
+
+from starlette.applications import Starlette
+from starlette.routing import Route
+
+from agent.api.operations.monitoring import get_metrics
+from agent.node import Node
+from agent.web.serving import PortService
+from store.codes.cluster import METRICS_FAILED
+
+
+class MetricsService(PortService):
+    """Serves `GET /metrics`."""
+
+    what = "the page of metrics"
+
+    def __init__(self, listen: str, port: Callable[[str], socket.socket], node: Node) -> None:
+        super().__init__(listen, port, Starlette(routes=[Route("/metrics", partial(get_metrics, node))]), lambda: None)
+        self._unserved = node.unserved
+
+    def _tell(self, why: str) -> None:
+        if why:
+            self._unserved[METRICS_FAILED] = f"metrics.listen {self._listen}: {why}: the metrics are not served"
+        else:
+            self._unserved.pop(METRICS_FAILED, None)

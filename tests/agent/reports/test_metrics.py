@@ -1,0 +1,52 @@
+"""Metrics and check of what no simulated host has: volume groups, sessions, NVMe, a host that was not looked at."""
+
+from pathlib import Path
+from typing import Any
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from agent.reports.metrics import METRICS
+from apply.cells.multipath_map import no_paths
+from scripts.reference.situations import GROUP, SUBSYSTEM, group, lun, sessions, subsystem
+from store.health.cells import NODE_FACTS, Cell
+
+FACTS = Cell(NODE_FACTS, "node", "healthy")
+PATHS = no_paths() | {"usable": 1, "expected": 2}
+
+
+def values(node: Any, *cells: Cell) -> dict[str, float]:
+    node.observe(*cells)
+    families = text_string_to_metric_families(node.ask("GET", "/metrics").body.decode())
+    return {family.name.removeprefix("pathmesh_"): family.samples[0].value for family in families}
+
+
+def test_a_host_that_was_not_looked_at_is_unknown(lone: Any) -> None:
+    assert (values(lone)["node_status"], lone.get("/v1/check")["status"]) == (3, "UNKNOWN")
+    assert (values(lone, FACTS)["node_status"], lone.get("/v1/check")["status"]) == (0, "OK")
+
+
+def test_paths_that_are_not_known_have_no_sample(lone: Any) -> None:
+    assert values(lone, FACTS, lun(paths=PATHS, alias='a"\\\nb'))["lun_paths_usable"] == 1
+    found = values(lone, FACTS, lun("unknown", "daemon-down", paths=PATHS))
+    assert "lun_paths_usable" not in found and found["lun_status"] == 3
+
+
+def test_a_subsystem(lone: Any) -> None:
+    found = values(lone, FACTS, subsystem("degraded", "controller-lost", paths=PATHS))
+    assert (found["subsystem_status"], found["subsystem_paths_expected"]) == (1, 2)
+    assert "1 of 2 paths (controller-lost)" in lone.get(f"/v1/check?lun={SUBSYSTEM}")["summary"]
+
+
+def test_a_storage(lone: Any) -> None:
+    assert lone.write("POST", "/v1/config/storages", {"id": GROUP, "type": "lvm", "options": {"vgname": "data"}}).status == 200
+    assert (values(lone, FACTS)["storage_status"], lone.get(f"/v1/check?storage={GROUP}")["status"]) == (3, "UNKNOWN")
+    found = values(lone, FACTS, group(size_bytes=9, free_bytes=4))
+    assert (found["storage_status"], found["storage_size_bytes"], found["storage_free_bytes"]) == (0, 9, 4)
+    found = values(lone, FACTS, sessions("degraded", "session-missing", sessions=1, expected=2))
+    assert (found["storage_status"], found["storage_sessions"], found["storage_sessions_expected"]) == (1, 1, 2)
+    lone.clear()
+
+
+def test_the_manual_has_every_metric() -> None:
+    manual = (Path(__file__).parents[3] / "docs/monitoring.md").read_text()
+    assert [name for name in METRICS if f"`{name}`" not in manual] == []
