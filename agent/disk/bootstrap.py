@@ -43,7 +43,7 @@ class _Stage(Enum):
 def init(settings: Settings, name: str, cluster: str) -> None:
     """Make keys, database and a new cluster with this node as its first admin; refuses if one exists."""
     check_names(name, cluster)
-    _refuse_if_made(settings, asyncio.run(_stage(settings)))
+    check_new(settings, None)
     asyncio.run(_init(settings, name, cluster))
 
 
@@ -61,6 +61,14 @@ def join(settings: Settings, token_text: str, name: str) -> JoinReply:
     return asyncio.run(_join(settings, token, name))
 
 
+def check_new(settings: Settings, token_text: str | None) -> None:
+    """Raise what `init`, or `join` with this token, would raise for a node that was set up before, or for what is no token."""
+    token = None if token_text is None else JoinToken.parse(token_text)
+    stage = asyncio.run(_stage(settings))
+    if token is None or stage is not _Stage.JOINING:
+        _refuse_if_made(settings, stage, token)
+
+
 def check_names(name: str, cluster: str) -> None:
     """UsageError for a name that no node or cluster may have."""
     if not is_node_name(name):
@@ -76,17 +84,22 @@ def advertised(listen: str, advertise: str | None) -> str:
     host, _, port = listen.removeprefix("tcp://").rpartition(":")
     if host not in ("0.0.0.0", "*", "[::]"):
         return listen
-    return f"tcp://{_own_address()}:{port}"
+    if routed := _routed_address():
+        return f"tcp://{routed}:{port}"
+    from agent.settings.own_addresses import at, reachable
+
+    found = reachable(listen)
+    return at(found[0].ip, listen) if len(found) == 1 else f"tcp://127.0.0.1:{port}"
 
 
-def _own_address() -> str:
-    """The address of the interface with the default route; no packet is sent to find it."""
+def _routed_address() -> str | None:
+    """The address of the interface with the default route, if there is one; no packet is sent to find it."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.connect(("192.0.2.1", 9))
             return str(probe.getsockname()[0])
         except OSError:
-            return "127.0.0.1"
+            return None
 
 
 def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:

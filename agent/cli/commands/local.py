@@ -3,6 +3,7 @@
 import os
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
@@ -12,31 +13,52 @@ from agent.cli.errors import FAILED
 from agent.cli.output import text_of
 from agent.cli.unused_modules import defer_unused
 
+if TYPE_CHECKING:
+    from agent.settings.file import Settings
+
+_address = click.option(
+    "--address",
+    metavar="IP",
+    help="The address of this host that other nodes reach; it goes into the settings file. If there are several, a terminal asks for it.",
+)
+_start = click.option(
+    "--start/--no-start", default=None, help="Whether to run `systemctl enable --now pathmesh`; default: a terminal asks, else not."
+)
+
 
 @click.command(cls=Command)
 @click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
 @click.option("--cluster", metavar="NAME", default="pathmesh", show_default=True, help="The name of the new cluster.")
+@_address
+@_start
 @click.pass_obj
-def init(console: Console, name: str | None, cluster: str) -> None:
+def init(console: Console, name: str | None, cluster: str, address: str | None, start: bool | None) -> None:
     """Make this node's keys and database, and a new cluster with it as the first admin.
 
     \b
     Example:
-      pathmesh init --name n1 --cluster san && systemctl start pathmesh
+      pathmesh init --name n1 --cluster san --start
     """
     settings = console.settings()
+    from agent.cli.setup.steps import set_up
     from agent.disk.bootstrap import init as make_cluster
 
     chosen = name or settings.node.name
-    make_cluster(settings, chosen, cluster)
-    console.say(f"{chosen} is the first node of cluster {cluster}; now start the agent: systemctl start pathmesh")
+
+    def make(settings: "Settings") -> str:
+        make_cluster(settings, chosen, cluster)
+        return f"{chosen} is the first node of cluster {cluster}"
+
+    set_up(console, settings, make, token=None, address=address, start=start)
 
 
 @click.command(cls=Command)
 @click.argument("token", nargs=-1, required=True, metavar="TOKEN")
 @click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+@_address
+@_start
 @click.pass_obj
-def join(console: Console, token: tuple[str, ...], name: str | None) -> None:
+def join(console: Console, token: tuple[str, ...], name: str | None, address: str | None, start: bool | None) -> None:
     """Make this node's keys and join the cluster that TOKEN is for; `-` reads it from standard input.
 
     `pathmesh token create` makes one, on a node that is in the cluster. Blanks, line breaks and quotes that came into it do not matter.
@@ -44,18 +66,20 @@ def join(console: Console, token: tuple[str, ...], name: str | None) -> None:
 
     \b
     Example:
-      ssh root@n1 pathmesh token create | pathmesh join - --name n2 && systemctl start pathmesh
+      ssh root@n1 pathmesh token create | pathmesh join - --name n2 --start
     """
     settings = console.settings()
+    from agent.cli.setup.steps import set_up
     from agent.disk.bootstrap import join as join_cluster
 
     chosen = name or settings.node.name
     text = _read_token() if token == ("-",) else " ".join(token)  # a mail program may have put blanks into it
-    reply = join_cluster(settings, text, chosen)
-    console.say(
-        f"{chosen} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}; "
-        "now start the agent: systemctl start pathmesh"
-    )
+
+    def make(settings: "Settings") -> str:
+        reply = join_cluster(settings, text, chosen)
+        return f"{chosen} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}"
+
+    set_up(console, settings, make, token=text, address=address, start=start)
 
 
 def _read_token() -> str:

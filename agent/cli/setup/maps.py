@@ -1,0 +1,37 @@
+"""What a new node's agent will do to the maps that its host has, said before it starts."""
+
+import asyncio
+from collections.abc import Iterator
+
+from agent.settings.file import MultipathSettings
+from apply.multipathd.client import MultipathdClient, MultipathdError
+
+ANSWER_SECONDS = 2.0
+MOST_NAMED = 8
+
+
+def outlook(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
+    """Lines for people. A node that has `joined` gets a configuration which it does not know yet; a new cluster has none."""
+    client = MultipathdClient(settings.socket, settings.program, ANSWER_SECONDS)
+    try:
+        answer = asyncio.run(client.ask('show maps raw format "%w|%n"'))
+    except MultipathdError as fault:
+        yield f"the maps of this host are not known: {fault.message}"
+    else:
+        names = sorted(line.partition("|")[2] for line in answer.splitlines() if "|" in line)  # without maps the answer is `ok`
+        if not names:
+            yield "this host has no maps; the agent makes one of each LUN that it sees and that the cluster configures"
+            return
+        more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
+        yield f"maps of this host: {', '.join(names[:MOST_NAMED])}{more}"
+    if joined:
+        yield "as soon as the agent starts it applies the cluster's configuration (`pathmesh config show` on a member):"
+    else:
+        yield "the agent changes no map until something is configured; from then on:"
+    yield "- the map of a configured LUN gets the cluster's name and settings for it"
+    if settings.accept_renames:
+        yield "- multipath.accept_renames is set: maps in use are renamed too; other maps lose names like mpatha, and may go once unused"
+    else:
+        yield "- a map in use is not renamed: apply stops before it writes, and `pathmesh status` says why"
+        yield "- other maps stay, and keep their names"
+    yield "- overrides and some defaults are for the whole host, and so reach other maps too"

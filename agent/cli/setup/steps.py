@@ -1,0 +1,44 @@
+"""The steps that `init` and `join` share, in their order: all that can be refused comes before anything is written."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any
+
+from agent.cli.base import Misuse
+from agent.cli.console import Console
+from agent.cli.setup import service
+from agent.cli.setup.address import choose, is_open
+from agent.cli.setup.maps import outlook
+from agent.cli.setup.terminal import opened
+from agent.settings import file
+from agent.settings.amend import adding
+from agent.settings.file import Settings
+
+
+def set_up(
+    console: Console, settings: Settings, make: Callable[[Settings], str], *, token: str | None, address: str | None, start: bool | None
+) -> None:
+    """Have `make` make the node and say what it is now. `token` is None for a new cluster; with `start` None a person is asked."""
+    if start and (why := service.hindrance(settings)):
+        raise Misuse(f"--start cannot be done: {why}; leave it out, and start the agent yourself")
+    with opened(input_taken=token is not None) as terminal:
+        added: dict[str, Any] = {}
+        if address is not None or is_open(settings.gossip):
+            from agent.disk.bootstrap import check_new
+
+            check_new(settings, token)  # nobody is asked in vain
+            added = choose(settings.gossip, address, terminal)
+        path = settings.source or file.DEFAULT_PATH
+        with adding(path, "gossip", added):
+            made = make(replace(settings, gossip=replace(settings.gossip, **added)))
+        console.say(made if start else f"{made}; now start the agent: {service.COMMAND}")
+        for name, value in added.items():
+            console.say(f"written to {path}: gossip.{name} = {value}")
+        if not console.quiet:
+            for line in outlook(settings.multipath, joined=token is not None):
+                console.say(line)
+            if start is None and terminal is not None:
+                start = service.offer(settings, terminal)
+    if start:
+        service.start()
+        console.say("the agent runs, and starts with the host; see `pathmesh status`")

@@ -1,0 +1,217 @@
+"""`init` and `join` as an admin meets them: the address, the word on the maps, the offer to start."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+import sys
+from dataclasses import replace
+from ipaddress import ip_address
+
+import pytest
+
+from agent.cli.setup.maps import outlook
+from agent.cli.setup.terminal import Terminal
+from agent.disk.bootstrap import advertised
+from agent.disk.guard import read_guard
+from agent.settings.amend import adding
+from agent.settings.file import load
+from agent.settings.own_addresses import Address
+from store.errors import UnavailableError
+
+ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
+
+
+@pytest.fixture(autouse=True)
+def addresses(monkeypatch):
+    has = dict(ONE)
+    for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
+        monkeypatch.setattr(f"{module}.present", lambda: [Address(ip_address(ip), name) for ip, name in has.items()])
+    monkeypatch.setattr("agent.disk.bootstrap._routed_address", lambda: None)
+    return has
+
+
+@pytest.fixture(autouse=True)
+def file(tmp_path, monkeypatch):
+    path = tmp_path / "pathmesh.toml"
+    path.write_text(f'[node]\nstate_dir = "{tmp_path}/state"\nkeys_dir = "{tmp_path}/keys"\n[multipath]\nsocket = "{tmp_path}/none"\n')
+    monkeypatch.setattr("agent.settings.file.DEFAULT_PATH", path)
+    return path
+
+
+@pytest.fixture
+def systemctl(tmp_path, monkeypatch):
+    """The only program on the path; gives what it was called with. It fails for the verb in $FAILS."""
+    program = tmp_path / "systemctl"
+    program.write_text('#!/bin/sh\necho "$*" >>"$0.log"\n[ "$1" != "$FAILS" ] || { echo no way >&2; exit 1; }\n')
+    program.chmod(0o755)
+    (log := tmp_path / "systemctl.log").touch()
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("agent.cli.setup.service.BOOTED", tmp_path)
+    monkeypatch.setattr("agent.cli.setup.service.geteuid", lambda: 0)
+    return log.read_text
+
+
+@pytest.fixture
+def person(monkeypatch, systemctl):
+    """Puts somebody at a terminal, who types one of these answers to each question."""
+    keyboard, line = os.openpty()
+
+    def seat(*answers, ahead=b""):
+        left = iter(answers)
+
+        class Attended(Terminal):
+            def ask(self, question, seconds=None):
+                os.write(keyboard, answer := next(left))
+                return super().ask(question, seconds if answer else seconds / 1000)
+
+        os.write(keyboard, ahead)
+        monkeypatch.setattr("agent.cli.setup.steps.opened", lambda **_: contextlib.nullcontext(Attended(line)))
+
+    yield seat
+    os.close(keyboard)
+    os.close(line)
+
+
+def registered(file):
+    """Where the node is registered, which must be what its agent will find too."""
+    settings = load(file)
+    endpoint = read_guard(settings.node.state_dir).members[0].endpoint
+    assert endpoint == advertised(settings.gossip.listen, settings.gossip.advertise)
+    return endpoint
+
+
+def test_with_one_address_a_script_is_asked_nothing_and_nothing_is_started(run, file, systemctl):
+    before = file.read_text()
+    assert "changes no map until" in run("init").stderr
+    assert (registered(file), file.read_text(), systemctl()) == ("tcp://10.0.0.1:7946", before, "")
+
+
+def test_with_several_a_script_must_name_one(run, file, addresses):
+    addresses["10.0.1.1"] = "san0"
+    result = run("init")
+    assert result.exit_code == 2 and "addresses: 10.0.0.1 (vmbr0), 10.0.1.1 (san0);" in result.stderr and "--address" in result.stderr
+    assert "token" in run("join", "nonsense").stderr
+    assert run("init", "--address", "10.0.0.1", "--name", "no name").exit_code == 1
+    assert run("init", "--address", "10.0.1.1").exit_code == 0
+    assert (registered(file), load(file).gossip.join_advertise) == ("tcp://10.0.1.1:7946", "tcp://10.0.1.1:7947")
+    assert "set up before" in run("init", "--address", "10.0.0.1").stderr
+
+
+@pytest.mark.parametrize("setting", ["advertise", "listen"])
+def test_settings_that_name_one_hold(run, file, addresses, setting):
+    addresses["10.0.1.1"] = "san0"
+    file.write_text(f'{file.read_text()}[gossip]\n{setting} = "tcp://10.0.1.1:1"\n')
+    assert f"setting gossip.{setting}" in run("init", "--address", "10.0.0.1").stderr
+    assert run("init").exit_code == 0 and registered(file) == "tcp://10.0.1.1:1"
+
+
+@pytest.mark.parametrize(("given", "why"), [("10.0.0.1:7946", "no IP"), ("10.0.0.2", "no interface"), ("2001:db8::1", "not listened")])
+def test_a_wrong_address_is_refused(run, file, given, why):
+    result = run("init", "--address", given)
+    assert result.exit_code == 2 and why in result.stderr and not file.with_name("keys").exists()
+
+
+def test_a_person_chooses_and_is_told_of_the_maps_before_the_offer(run, file, addresses, person, systemctl):
+    addresses["10.0.1.1"] = "san0"
+    person(b"\x04", b"\n", b"3\n", b"2\n", b"y\n")
+    assert run("init").exit_code == 2
+    said = run("init").stderr
+    assert said.index("2  10.0.1.1 (san0)") < said.index("other maps stay") < said.index("now? [y/N") < said.index("the agent runs")
+    assert registered(file) == "tcp://10.0.1.1:7946" and "enable --now pathmesh\n" in systemctl()
+
+
+@pytest.mark.parametrize(
+    ("words", "answers", "ahead"), [([], [b"n\n"], b""), ([], [b""], b""), ([], [], b"ls\n"), (["--no-start"], [], b""), (["-q"], [], b"")]
+)
+def test_nothing_is_started_without_a_yes(run, person, systemctl, words, answers, ahead):
+    person(*answers, ahead=ahead)
+    assert run("init", *words).exit_code == 0 and "enable" not in systemctl()
+
+
+@pytest.mark.parametrize(("fails", "status"), [("", 0), ("cat", 2), ("enable", 1), ("is-active", 1)])
+def test_a_start_that_fails_is_told(run, file, systemctl, fails, status):
+    result = run("init", "--start", env={"FAILS": fails})
+    assert (result.exit_code, "no way" in result.stderr, file.with_name("keys").exists()) == (status, bool(fails), status != 2)
+
+
+def test_the_unit_is_not_started_for_other_settings(run, file, systemctl):
+    result = run("init", "--start", "--config", shutil.copy(file, f"{file}.other"))
+    assert result.exit_code == 2 and "the unit reads" in result.stderr and systemctl() == ""
+
+
+def test_maps_are_named_with_what_happens_to_them(file, monkeypatch):
+    async def ask(self, command):
+        return "".join(f"36{letter}|mpath{letter}\n" for letter in letters) or "ok\n"
+
+    letters = ""
+    settings = load(file).multipath
+    assert "not known" in next(outlook(settings, joined=True))
+    monkeypatch.setattr("apply.multipathd.client.MultipathdClient.ask", ask)
+    assert "has no maps" in next(outlook(settings, joined=True))
+    letters = "abcdefghij"
+    said = "\n".join(outlook(settings, joined=True))
+    assert "mpathh and 2 more\nas soon as the agent starts" in said and "not renamed" in said
+    assert "not renamed" not in "\n".join(outlook(replace(settings, accept_renames=True), joined=True))
+
+
+@pytest.mark.parametrize("marked", ['[t] # mine<\na = "1">\n#a = 2\n[u]\n', '[ t ]<\r\na = "1">\r\n', '#[t]<\n[t]\na = "1"\n>'])
+def test_a_file_keeps_its_text_its_mode_and_its_link(file, marked):
+    head, new, tail = marked.replace("<", ">").encode().split(b">")
+    file.write_bytes(head + tail)
+    file.chmod(0o640)
+    (link := file.with_name("link")).symlink_to(file)
+    with adding(link, "t", {"a": "1"}):
+        pass
+    assert (file.read_bytes(), file.stat().st_mode & 0o777) == (head + new + tail, 0o640)
+
+
+def test_a_file_is_made_if_there_is_none_and_only_on_success(tmp_path):
+    file = tmp_path / "etc/new.toml"
+    with pytest.raises(KeyError), adding(file, "t", {"a": "1"}):
+        raise KeyError
+    assert list(file.parent.iterdir()) == []
+    with adding(file, "t", {"a": "1"}):
+        pass
+    assert file.read_text() == '[t]\na = "1"\n'
+
+
+@pytest.mark.parametrize("text", ["t = { b = 1 }\n", 'x = """\n[t]\n"""\n'])
+def test_a_file_that_would_be_spoilt_is_refused_first(file, text):
+    file.write_text(text)
+    with pytest.raises(UnavailableError, match="another form"), adding(file, "t", {"a": "1"}):
+        pytest.fail("it went on")
+
+
+@pytest.mark.netns
+def test_the_kernels_addresses_are_read():
+    able = shutil.which("ip") and subprocess.run(["unshare", "--net", "true"], check=False).returncode == 0
+    if not able and not os.environ.get("PATHMESH_REQUIRE_NETNS"):
+        pytest.skip("no network namespaces")
+    made = "ip link add name a type veth peer name b; ip link set dev a up; ip link set lo up; ip address add 10.0.2.1/24 dev b;"
+    made += "".join(f"ip address add {each} dev a;" for each in ("10.0.0.1/24", "10.0.1.1/24", "2001:db8::1/64"))
+    program = "from agent.settings.own_addresses import reachable; print(*(each.ip for each in reachable('tcp://[::]:1')))"
+    said = subprocess.check_output(["unshare", "--net", "sh", "-ec", f'{made} "$@"', "sh", sys.executable, "-c", program], text=True)
+    assert said == "10.0.0.1 10.0.1.1 2001:db8::1\n"
+
+
+@pytest.mark.parametrize(
+    ("shell", "taken", "heard"),
+    [
+        ('"$@"', False, "2"),
+        (': | "$@"', True, "2"),
+        (': | "$@"', False, "None"),
+        ('"$@" 2>/dev/null', True, "None"),
+        ('set -m; "$@" & wait', True, "None"),
+    ],
+)
+def test_the_terminal_is_asked_only_where_somebody_can_answer(shell, taken, heard):
+    program = f"from agent.cli.setup.terminal import opened\nwith opened(input_taken={taken}) as it: print(it and it.ask('?'))"
+    keyboard, line = os.openpty()
+    try:
+        os.write(keyboard, b"2\n")
+        command = ["setsid", "--ctty", "--wait", "sh", "-c", shell, "sh", sys.executable, "-c", program]
+        assert subprocess.check_output(command, stdin=line, stderr=line, text=True, timeout=60).strip() == heard
+    finally:
+        os.close(keyboard)
+        os.close(line)
