@@ -21,6 +21,7 @@ from agent.api.operations import (
     cluster,
     config,
     conflicts,
+    dump,
     events,
     history,
     importing,
@@ -50,6 +51,7 @@ async def get_openapi(_: Node, __: Request) -> Response:
 
 OPERATIONS: tuple[Operation, ...] = (
     *cluster.OPERATIONS,
+    *dump.OPERATIONS,
     *matrix.OPERATIONS,
     *monitoring.OPERATIONS,
     *luns.OPERATIONS,

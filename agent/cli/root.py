@@ -12,7 +12,7 @@ SECTIONS = {
         "matrix": "agent.cli.commands.matrix:matrix",
         "node": "agent.cli.commands.nodes:node",
         "events": "agent.cli.commands.events:events",
-        "dump": "agent.cli.commands.nodes:dump",
+        "dump": "agent.cli.commands.dump:dump",
     },
     "Configuration": {
         "lun": "agent.cli.commands.lun:lun",
@@ -29,6 +29,8 @@ SECTIONS = {
         "agent": "agent.cli.commands.local:agent",
         "settings": "agent.cli.commands.local:settings",
         "doctor": "agent.cli.commands.doctor:doctor",
+        "backup": "agent.cli.commands.backup:backup",
+        "restore": "agent.cli.commands.backup:restore",
         "web-login": "agent.cli.commands.web:web_login",
         "web-sessions": "agent.cli.commands.web:web_sessions",
     },

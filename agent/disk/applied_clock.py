@@ -15,6 +15,8 @@ from store.records import Records
 from store.replica.clocks import Vector, dominates, join, meet
 
 RECORD_KIND = "applied"
+RESTORE_KIND = "restore"
+"""Kind and id of the record that `pathmesh restore` leaves."""
 _ID = "clock"
 
 
@@ -25,6 +27,15 @@ class AppliedClock:
         self._records = records
         self._keeper = keeper
         self._lock = asyncio.Lock()
+        self._unknown = True
+
+    async def unknown(self) -> bool:
+        """Whether the host may have more than any clock says: the node came from a backup, and so may all its peers.
+
+        That ends when the host is in sync with nothing taken away, or somebody gives up what is lost.
+        """
+        self._unknown = self._unknown and bool(await self._records.load(RESTORE_KIND))
+        return self._unknown
 
     async def read(self) -> dict[bytes, int]:
         """What was last in effect; empty if nothing ever was."""
@@ -41,6 +52,7 @@ class AppliedClock:
                 await self._keeper.applied(clock)
                 stored = await self._stored()
                 await self._store(stored, join(stored, clock))
+                await self._known()
 
     @contextlib.asynccontextmanager
     async def replaced(self, clock: Vector) -> AsyncIterator[None]:
@@ -63,6 +75,11 @@ class AppliedClock:
             await self._keeper.give_up(clock)
             stored = await self._stored()
             await self._store(stored, meet(stored, clock))
+            await self._known()
+
+    async def _known(self) -> None:
+        if await self.unknown():
+            await self._records.change(RESTORE_KIND, {}, (RESTORE_KIND,))
 
     async def _stored(self) -> dict[bytes, int]:
         found = (await self._records.load(RECORD_KIND)).get(_ID)

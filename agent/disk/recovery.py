@@ -7,12 +7,15 @@
 | gone | there | a new one with the same birth; its peers fill it: `database-lost` |
 | damaged | there | moved aside, then the same: `database-damaged` |
 | there | gone or damaged | it may be older: as restored, `guard-missing` |
+| from `pathmesh restore` | from it too | as restored; `clone` if its original still answers |
 | of another node | there | refused: one of the two was copied |
 | gone | gone | not a member |
 
 A node that is alone in its cluster has no peers that could fill a new database: it does not start without the old one.
 """
 
+import asyncio
+import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -20,12 +23,15 @@ from typing import NamedTuple
 
 import msgspec
 
+from agent.disk.applied_clock import RESTORE_KIND
 from agent.disk.birth import Birth, decode_birth, encode_birth, not_a_member
 from agent.disk.guard import BLOCK, Guard, GuardDamaged, Keeper, read_guard, write_guard
 from agent.disk.guard import FILE_NAME as GUARD_NAME
 from agent.disk.key_change import KeyChange, guarding, install, reborn
+from agent.disk.restore_swap import DECIDED, finish
 from agent.settings.file import Settings
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from store.codes.cluster import CLONE
 from store.codes.entry import Code
 from store.codes.files import (
     DATABASE_CORRUPT,
@@ -37,7 +43,7 @@ from store.codes.files import (
     KEY_MISSING,
 )
 from store.codes.trust import KEY_FOREIGN
-from store.database.file import FILE_NAME, Database, Loaded
+from store.database.file import FILE_NAME, Database, Loaded, lock_directory
 from store.errors import UnavailableError, UsageError
 from store.failpoints import reach
 from store.replica.base import decode_base
@@ -46,6 +52,11 @@ from store.replica.members import Member, registered
 from store.replica.replica import Replica
 from store.replica.succession import successor_actor
 
+FROM_BACKUP = "backup"
+"""The fact of a database that came from a backup: when that was made."""
+_HOST_STAYS = (
+    "peers send what is newer; if apply still says `prune-deferred` then, see `pathmesh render --diff`, and `pathmesh apply --now`"
+)
 _ALONE = (
     "what was written since is lost, for no other node has it; what would be taken off this host for that is kept "
     "until `pathmesh apply --now`"
@@ -80,6 +91,9 @@ class OpenedState:
 async def open_state(settings: Settings) -> OpenedState:
     """Open database, keys and guard, and make a boot epoch durable that this node never had. PathmeshError if it cannot start."""
     directory = settings.node.state_dir
+    if os.path.lexists(directory / DECIDED):
+        with lock_directory(directory):
+            finish(settings)
     guard, unusable = None, ""
     try:
         guard = read_guard(directory)
@@ -123,6 +137,9 @@ async def _as_it_is(settings: Settings, guard: Guard | None, unusable: str, chan
         notices: tuple[Notice, ...] = ()
         if guard is None:
             notices = (Notice(GUARD_MISSING, _guard_missing(directory, unusable), hint),)
+        elif FROM_BACKUP in loaded.meta and await database.load_records(RESTORE_KIND):
+            message = f"{database.path}: restored from the backup of {loaded.meta[FROM_BACKUP].decode()}"
+            notices = (Notice(DATABASE_RESTORED, message, _HOST_STAYS),)
         elif not guard.fits(epoch, clock):
             notices = (Notice(DATABASE_RESTORED, _restored(database, guard, epoch, counter), hint),)
         restored = bool(notices) or known.restored
@@ -137,11 +154,23 @@ async def _as_it_is(settings: Settings, guard: Guard | None, unusable: str, chan
         )
         if restored:
             birth = msgspec.structs.replace(birth, bootstrap=now.members)
+        if FROM_BACKUP in loaded.meta:
+            notices += await _beside_original(now, keys)
         keeper = await _begin(database, now, {})
     except BaseException:
         await database.close()
         raise
     return OpenedState(database, birth, keys, replica, loaded.meta, loaded.streams, now.epoch, keeper, restored, notices)
+
+
+async def _beside_original(guard: Guard, keys: NodeKeys) -> tuple[Notice, ...]:
+    """The alarm if another process answers with this node's key, at the address that the cluster has for it."""
+    from gossip.wire.original import answers
+
+    own = next((member for member in guard.members if member.name == guard.birth.name), None)
+    if own is None or not await asyncio.to_thread(answers, own.endpoint, keys):
+        return ()
+    return (Notice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
 
 
 async def _anew(settings: Settings, guard: Guard, damage: UnavailableError | None) -> OpenedState:

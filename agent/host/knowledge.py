@@ -53,4 +53,4 @@ class Knowledge:
             return False
         if told:
             await self._in_effect.give_up(config.clock)
-        return dominates(config.clock, await self._in_effect.read())
+        return dominates(config.clock, await self._in_effect.read()) and not await self._in_effect.unknown()

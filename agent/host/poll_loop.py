@@ -8,6 +8,7 @@ import msgspec
 import structlog
 from msgspec import UNSET
 
+from agent import __version__
 from agent.host.host_checks import HostChecks
 from agent.host.initiators import Initiators
 from agent.host.kernel_watch import KernelWatch
@@ -251,6 +252,7 @@ class PollLoop:
             told,
             notes=[*told.notes, *self._checks.notes, *heard],
             level=level.LEVEL,
+            version=__version__,
             asks_for_paths=self._regained.asking or UNSET,
             initiators=(self._initiators.names if self._initiators is not None else ()) or UNSET,
         )

@@ -39,6 +39,8 @@ class NodeFacts(Detail, frozen=True):
     """When multipathd last told of its maps (unix seconds); told only while it does not."""
     level: int | UnsetType = UNSET
     """The highest feature level that the agent speaks."""
+    version: str | UnsetType = UNSET
+    """The agent's version."""
     asks_for_paths: bool | UnsetType = UNSET
     """Whether the node lost what it had learned of its paths, and asks the others for it."""
     initiators: Sequence[str] | UnsetType = UNSET

@@ -237,7 +237,7 @@ class Reconciler:
             error = ApplyError(FOREIGN_OR_EDITED_FILE, f"{paths}: not what was last written here")
             return finished(attempt, ApplyState.FAILED, [error], self._clock())
         message = "something would be taken away from this host, which may not know yet all that it once knew"
-        hint = "it goes on by itself once the peers have been heard"
+        hint = "it goes on by itself once the peers have been heard; after a restore see `pathmesh render --diff`, then `apply --now`"
         if attempt.desired.empty and attempt.remembered.inherited:
             message = "nothing is configured, and what this host has was written when something was: it stays"
             hint = "configure its LUNs, or take everything off this host with `pathmesh apply --now`"

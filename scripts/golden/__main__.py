@@ -5,11 +5,12 @@
     python -m scripts.golden cells [DIRECTORY]
     python -m scripts.golden notes [DIRECTORY]
     python -m scripts.golden trust [DIRECTORY]
+    python -m scripts.golden backups [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
-feature level 3 stores.
+feature level 3 stores, the sixth a backup.
 """
 
 import asyncio
@@ -19,6 +20,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from gossip.wire import codec
+from scripts.golden.backups import backup_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
@@ -93,8 +95,10 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {NOTES: note_files})
         case ["trust"] | ["trust", _]:
             files(directory, {"trust-1": trust_files})
+        case ["backups"] | ["backups", _]:
+            files(directory, {"backups-1": backup_files})
         case _:
-            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust [DIRECTORY]")
+            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups [DIRECTORY]")
     sum_up(directory)
 
 

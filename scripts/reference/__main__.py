@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from scripts.reference import api, codes, commands, judgement, limits, messages, options, settings
+from scripts.reference import api, codes, commands, dump, judgement, limits, messages, options, settings
 
 ROOT = Path(__file__).parents[2]
 
@@ -11,6 +11,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/api.md": api.reference,
     "docs/codes.md": codes.reference,
     "docs/commands.md": commands.reference,
+    "docs/dump.schema.json": dump.reference,
     "docs/limits.md": limits.reference,
     "docs/options.md": options.reference,
     "docs/protocol.md": lambda: messages.put_into((ROOT / "docs/protocol.md").read_text(encoding="utf-8")),

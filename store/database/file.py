@@ -291,8 +291,8 @@ class DatabaseRecords:
         await self._database.change_records(kind, put, delete)
 
 
-def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) -> Database:
-    path = state_dir / FILE_NAME
+def lock_directory(state_dir: Path) -> IO[bytes]:
+    """Make the state directory this process's alone, until the returned file is closed. UnavailableError if it cannot be."""
     try:
         state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = (state_dir / "lock").open("ab")
@@ -306,6 +306,11 @@ def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) ->
             f"{state_dir}: another pathmesh process uses this directory",
             code=ALREADY_RUNNING,
         ) from None
+    return lock
+
+
+def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) -> Database:
+    path, lock = state_dir / FILE_NAME, lock_directory(state_dir)
     engines = (_engine(path, "FULL", busy_ms), _engine(path, "NORMAL", busy_ms))
     try:
         _close_to_others(state_dir)

@@ -30,14 +30,7 @@ def bring_up_to_date(engine: Engine, path: Path) -> None:
         present = present_revision(connection)
     if present == REVISION:
         return
-    from alembic import command
-    from alembic.config import Config
-    from alembic.script import ScriptDirectory
-
-    config = Config()
-    config.set_main_option("script_location", str(MIGRATIONS))
-    config.set_main_option("path_separator", "os")
-    known = {script.revision for script in ScriptDirectory.from_config(config).walk_revisions()}
+    known = _revisions()
     if present is not None and present < min(known):
         raise UnavailableError(
             f"{path}: the database has schema {present}, from before the first release; this version reads {min(known)} and later",
@@ -52,8 +45,26 @@ def bring_up_to_date(engine: Engine, path: Path) -> None:
     if present is not None:
         backup_file(path, path.with_name(f"{path.name}.before-{REVISION}"))
     with engine.begin() as connection:
-        config.attributes["connection"] = connection
-        command.upgrade(config, "head")
+        make_schema(connection, max(known))
+
+
+def make_schema(connection: Connection, revision: str) -> None:
+    """Run the migrations up to this one. ValueError if there is none of that name."""
+    from alembic import command
+    from alembic.config import Config
+
+    if revision not in _revisions():
+        raise ValueError(f"there is no schema {revision[:40]!r}")
+    config = Config(attributes={"connection": connection})
+    config.set_main_option("script_location", str(MIGRATIONS))
+    config.set_main_option("path_separator", "os")
+    command.upgrade(config, revision)
+
+
+def _revisions() -> set[str]:
+    from alembic.script import ScriptDirectory
+
+    return {script.revision for script in ScriptDirectory(str(MIGRATIONS)).walk_revisions()}
 
 
 def backup_file(source: Path, target: Path) -> None:

@@ -102,7 +102,7 @@ DRIVES: dict[str, Drive] = {
 
 
 def test_every_failpoint_is_driven() -> None:
-    assert DRIVES.keys() == {name for name in FAILPOINTS if not name.startswith("keys.")}, "test_keys.py has those"
+    assert DRIVES.keys() == {name for name in FAILPOINTS if not name.startswith(("keys.", "restore."))}, "test_keys.py, test_restore.py"
 
 
 def test_every_failpoint_of_the_code_is_in_the_table_and_every_one_of_the_table_in_the_code() -> None:

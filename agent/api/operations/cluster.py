@@ -1,5 +1,7 @@
 """How the cluster fares: its status, its nodes, what this one applies, and whether it answers."""
 
+from typing import Any
+
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -9,7 +11,7 @@ from agent.api.routes import Access, Operation, ParameterKind, Query
 from agent.node import Node
 from agent.picture.cell_view import cell_json, map_json
 from agent.reports.rendered import rendered_for
-from agent.reports.status import apply_json, node_json, status_body, status_document
+from agent.reports.status import apply_json, node_json, status_body
 from apply.cells.multipath_map import MapDetail
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError
@@ -33,8 +35,12 @@ async def get_node(node: Node, request: Request) -> Response:
 
 
 async def get_node_maps(node: Node, request: Request) -> Response:
+    return json_response(maps_document(node, _node_name(node, request)))
+
+
+def maps_document(node: Node, name: str) -> dict[str, Any]:
     """A node's maps as the matrix shows them: those of a node that is not heard are unknown, with what it said last beside it."""
-    name, picture = _node_name(node, request), node.picture
+    picture = node.picture
     reporter = picture.reporters()[name]
     maps = []
     for wwid, row in picture.rows(MULTIPATH_MAP).items():
@@ -55,7 +61,7 @@ async def get_node_maps(node: Node, request: Request) -> Response:
                     **map_json(cell),
                 }
             )
-    return json_response({"node": name, "reporter": reporter.value, "age_seconds": picture.age_seconds(name), "maps": maps})
+    return {"node": name, "reporter": reporter.value, "age_seconds": picture.age_seconds(name), "maps": maps}
 
 
 def _node_name(node: Node, request: Request) -> str:
@@ -79,23 +85,6 @@ async def get_apply(node: Node, _: Request) -> Response:
 
 async def post_apply(node: Node, _: Request) -> Response:
     return json_response({"apply": await node.host.apply_now()})
-
-
-async def get_dump(node: Node, _: Request) -> Response:
-    config = node.picture.config
-    return json_response(
-        {
-            "status": status_document(node),
-            "config": config.text,
-            "overrides": config.overrides,
-            "acks": {key: dict(options) for key, (_, options) in config.acks.items()},
-            "members": node.members.describe(),
-            "conflicts": list(config.conflicts),
-            "clock": {actor.hex(): counter for actor, counter in sorted(node.runner.engine.replica.fold.clock.items())},
-            "state_hash": node.runner.engine.replica.fold.state_hash.hex(),
-            "counters": dict(sorted(node.counters().items())),
-        }
-    )
 
 
 async def get_trace(node: Node, request: Request) -> Response:
@@ -138,7 +127,6 @@ OPERATIONS = (
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
     Operation("POST", "/v1/apply", post_apply, "Apply again now", W),
-    Operation("GET", "/v1/dump", get_dump, "Everything, for scripts and support"),
     Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(Query("after", ParameterKind.NUMBER),)),
     Operation("GET", "/healthz", get_healthz, "Whether the agent answers", at_once=True),
     Operation("GET", "/readyz", get_readyz, "Whether the agent has the cluster's state, and is `caught_up` with its peers"),

@@ -1,6 +1,6 @@
 """Operations on who belongs to the cluster, how they reach each other, and what is wrong with that."""
 
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
@@ -85,6 +85,10 @@ async def put_maintenance(node: Node, request: Request) -> Response:
 
 
 async def get_reach(node: Node, _: Request) -> Response:
+    return json_response(reach_of(node))
+
+
+def reach_of(node: Node) -> dict[str, Any]:
     """This node's own row is what it finds now, the others' what they told last; nothing is taken from a node that is not heard."""
     picture, now = node.picture, boottime_ms()
     members = {m.name: m for m in node.runner.engine.replica.registry.active}
@@ -93,7 +97,7 @@ async def get_reach(node: Node, _: Request) -> Response:
     told = {name: read_reach(picture.cell(name, GOSSIP_REACH, "reach")) if name in heard else None for name in members}
     if node.birth.name in told:
         told[node.birth.name] = node.host.reach
-    return json_response(reach_document(nodes, told))
+    return reach_document(nodes, told)
 
 
 async def post_leave(node: Node, request: Request) -> Response:

@@ -1,11 +1,11 @@
-"""`pathmesh node` and `pathmesh dump`: what is known of the nodes, and everything at once."""
+"""`pathmesh node`: what is known of the nodes."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import click
 
-from agent.cli.base import Command, Group, Misuse
+from agent.cli.base import Group
 from agent.cli.client import quoted
 from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, aligned, printable, size_text, text_of
@@ -83,27 +83,6 @@ def maps(console: Console, name: str | None) -> None:
         console.lines(_tree(console, body))
         if not body["maps"]:
             console.say(f"{chosen} reports no maps")
-
-
-@click.command(cls=Command)
-@click.option("--section", "sections", multiple=True, metavar="S", help="Only this top-level part; may be repeated.")
-@click.pass_obj
-def dump(console: Console, sections: tuple[str, ...]) -> None:
-    """Write everything that the agent knows as one JSON document, for scripts and support.
-
-    \b
-    Example:
-      pathmesh dump --section status --section members > support.json
-    """
-    response = console.client().request("GET", "/v1/dump")
-    if not sections:
-        console.json_bytes(response)
-        return
-    body = response.json()
-    unknown = [section for section in sections if section not in body]
-    if unknown:
-        raise Misuse(f"no section {unknown[0]!r} in the dump: it has {', '.join(sorted(body))}")
-    console.json({section: body[section] for section in sections})
 
 
 def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:

@@ -1,0 +1,59 @@
+"""`pathmesh backup` and `pathmesh restore`: this node's database and keys as one file."""
+
+from pathlib import Path
+
+import click
+import msgspec
+
+from agent.cli.base import Command, Misuse
+from agent.cli.console import Console
+
+
+def _file(_: click.Context, __: click.Parameter, text: str) -> Path:
+    if text in ("-", ""):
+        raise Misuse(f"FILE cannot be {text!r}: a backup is a file, not a pipe; name one")
+    return Path(text)
+
+
+@click.command(cls=Command)
+@click.argument("file", type=click.Path(readable=False), callback=_file)
+@click.pass_obj
+def backup(console: Console, file: Path) -> None:
+    """Save this node's database and keys to a new FILE; the agent may run meanwhile.
+
+    Who has the file can act as this node: it gets mode 0600, and is not encrypted. The settings file and CHAP credentials are not in it.
+
+    \b
+    Example:
+      pathmesh backup /root/n1.backup
+    """
+    from agent.disk.backup import back_up
+
+    label = back_up(console.settings(), file)
+    size = file.stat().st_size
+    if console.output == "json":
+        console.json({"file": str(file), "bytes": size, **msgspec.structs.asdict(label)})
+    console.say(f"{file}: {size:,} bytes, {label.node} of cluster {label.cluster}; it holds the node's keys: keep it secret")
+
+
+@click.command(cls=Command)
+@click.argument("file", type=click.Path(readable=False), callback=_file)
+@click.pass_obj
+def restore(console: Console, file: Path) -> None:
+    """Bring this node's database and keys back from a backup; stop the agent first.
+
+    What is there is kept in the state directory, as `before-restore-N`. The node fetches newer edits from its peers. What the host has
+    and the configuration has not stays until `pathmesh apply --now`.
+
+    \b
+    Example:
+      systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
+    """
+    from agent.disk.restore import restore as bring_back
+
+    label, kept = bring_back(console.settings(), file)
+    if console.output == "json":
+        console.json({"file": str(file), "kept": str(kept) if kept else None, **msgspec.structs.asdict(label)})
+    if kept:
+        console.say(f"what was here is kept in {kept}")
+    console.say(f"{label.node} of cluster {label.cluster} is back as of {label.made}; unless it runs elsewhere: systemctl start pathmesh")

@@ -1,0 +1,34 @@
+"""A backup of a node with one LUN. Its keys are made for it, and belong to no cluster."""
+
+import asyncio
+import tempfile
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+from agent.disk.backup import back_up
+from agent.disk.bootstrap import init
+from agent.disk.recovery import open_state
+from agent.settings.file import Settings
+from store.replica.edits import Edit, encode_body, seal
+
+
+def backup_files() -> Iterator[tuple[str, bytes]]:
+    """Name and content of the file."""
+    with tempfile.TemporaryDirectory() as name:
+        directory, plain = Path(name), Settings()
+        node = replace(plain.node, state_dir=directory / "state", keys_dir=directory / "keys")
+        settings = replace(plain, node=node, gossip=replace(plain.gossip, listen="tcp://127.0.0.1:7946"))
+        init(settings, "n1", "golden")
+        asyncio.run(_write(settings))
+        label = back_up(settings, directory / "backup")
+        yield f"{label.revision}.backup", (directory / "backup").read_bytes()
+
+
+async def _write(settings: Settings) -> None:
+    state = await open_state(settings)
+    edit = Edit(state.birth.actor, 2, {state.birth.actor: 1}, 2, "n1", 1_700_000_000.0, {"wwid/3600a": {"alias": "vmpool"}}, "golden")
+    body = encode_body(edit)
+    await state.database.commit_edits([seal(edit, body, state.keys.sign(body))])
+    await state.database.append_events([(1, 1_700_000_000.5, b"{}")])
+    await state.database.close()

@@ -1,0 +1,42 @@
+"""The sections of the dump, at their bounds and when the disk fails."""
+
+from typing import Any
+
+import pytest
+
+from agent.api.operations import dump
+from agent.edits.history import History
+from apply.cells.multipath_map import with_uses
+from store.codes.files import DATABASE_FAILED
+from store.errors import UnavailableError
+
+WWID = "3624a9370e92ace0b12e941bf000cb4d5"
+
+
+def test_what_takes_long_must_be_asked_for(api: Any) -> None:
+    assert " ".join(api.get("/v1/dump")) == "schema status config overrides acks members conflicts clock state_hash counters"
+    assert api.get("/v1/dump?sections=maps,clock").keys() == {"clock", "maps"}
+
+
+def test_maps_tell_their_users(api: Any, map_cell: Any) -> None:
+    api.observe(with_uses(map_cell(WWID, "healthy"), ["mount:/srv"]))
+    assert [each["used_by"] for each in api.get("/v1/dump?sections=maps")["maps"]["nodes"][0]["maps"]] == [["mount:/srv"]]
+
+
+def test_what_is_beyond_a_bound_is_named(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert api.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 7}}).status == 200
+    monkeypatch.setattr(dump, "limit", {"dump_maps_bytes": 0, "dump_edits": 1, "events_in_memory": 1}.get)
+    events = api.get("/v1/events?since=0")["events"]
+    found = api.get("/v1/dump?sections=all")
+    assert found["maps"] == {"nodes": [], "left_out": ["n1"]}
+    assert len(found["history"]["edits"]) == 1 and found["history"]["next"]
+    assert found["events"][: len(events)] == events
+
+
+def test_a_failing_database_costs_only_its_sections(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def fail(*_: Any) -> None:
+        raise UnavailableError("disk I/O error", code=DATABASE_FAILED)
+
+    monkeypatch.setattr(History, "page", fail)
+    found = api.get("/v1/dump?sections=all")
+    assert found["history"] is None and found["unavailable"] == {"history": "disk I/O error"} and found["events"]

@@ -1,0 +1,99 @@
+"""Real agents that come back from their backups."""
+
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.disk.backup import back_up
+from agent.disk.restore import restore
+from agent.settings.file import Settings, load
+from scripts.cluster.nodes import Node, free_ports, together, wait_for
+from scripts.cluster.sample import LUN_A, LUN_B
+
+pytestmark = pytest.mark.slow
+
+
+def settings(node: Node) -> Settings:
+    return load(node.directory / "pathmesh.toml")
+
+
+def write(node: Node, method: str, path: str, body: Any = None) -> str:
+    """Returns the edit's actor."""
+    answer = node.ask(method, f"/v1/config/wwids{path}", body, if_match=node.ask("GET", "/v1/config").digest)
+    assert answer.status == 200, answer
+    return str(answer.json["edit"].partition(":")[0])
+
+
+def add(node: Node, wwid: str) -> str:
+    actor = write(node, "POST", "", {"wwid": wwid, "options": {"alias": f"vm-{wwid[-4:]}"}})
+    wait_for("all have applied it", lambda: node.get("/v1/rollout")["done"])
+    return actor
+
+
+def has(node: Node, wwid: str) -> bool:
+    return f"\n/{wwid}/" in (node.etc / "wwids").read_text()
+
+
+def problems(node: Node) -> dict[str, str]:
+    return {each["code"]: each["message"] for each in node.get("/v1/status")["config"]["problems"]}
+
+
+@pytest.mark.parametrize("roles", [pytest.param((), marks=pytest.mark.thorough), ("editor",)], ids=["alone", "two"])
+def test_when_all_have_forgotten_a_lun_it_stays_until_somebody_says(members: Any, tree: Any, roles: tuple[str, ...]) -> None:
+    nodes = members(*roles, hosts=True).nodes
+    first = nodes[0]
+    add(first, LUN_A)
+    for node in nodes:
+        back_up(settings(node), node.directory / "backup")
+    add(first, LUN_B)
+    for node in nodes:
+        node.stop()
+    before = [tree(node.etc) for node in nodes]
+    shutil.rmtree(first.directory / "state")
+    for node in nodes:
+        restore(settings(node), node.directory / "backup")
+        node.start_agent()
+    if roles:
+        together(*nodes)
+    former = wait_for("it has looked", lambda: first.get("/v1/apply")["apply"]["desired"])
+    write(first, "PATCH", f"/{LUN_A}", {"set": {"no-path-retry": "7"}})
+    for node in nodes:
+        wait_for(
+            "it waits", lambda node=node: (now := node.get("/v1/apply")["apply"])["desired"] != former and "prune-deferred" in str(now)
+        )
+    assert [tree(node.etc) for node in nodes] == before
+    assert first.ask("POST", "/v1/apply").status == 200
+    wait_for("it goes", lambda: not has(first, LUN_B))
+    assert has(first, LUN_A) and all(has(node, LUN_B) for node in nodes[1:])
+
+
+def test_a_copy_is_a_clone_beside_its_original_and_the_node_in_its_place(members: Any, told: Any, tmp_path: Path) -> None:
+    first, second = members("editor", hosts=True).nodes
+    file = tmp_path / "backup"
+    actor = add(second, LUN_A)
+    second.run("backup", str(file))
+    told(second.run("restore", str(file), check=False), "stop the agent")
+    mesh, join = free_ports(2)
+    copy = Node("n2", tmp_path / "copy", (mesh, mesh, join))
+    copy.prepare()
+    copy.run("restore", str(file))
+    try:
+        copy.start_agent()
+        assert "this node is a clone" in problems(copy)["clone"]
+        wait_for("the peer says so too", lambda: "clone" in problems(first), 40)
+        add(second, LUN_B)
+        assert not problems(second), "the original goes on"
+    finally:
+        copy.stop()
+    second.stop()
+    for name in ("state", "keys"):
+        shutil.rmtree(second.directory / name)
+    restore(settings(second), file)
+    second.start_agent()
+    assert "database-restored" in problems(second) and "clone" not in problems(second)
+    wait_for("it has what it forgot", lambda: LUN_B in second.get("/v1/dump")["config"] and second.get("/v1/rollout")["done"])
+    assert has(second, LUN_B)
+    assert write(second, "DELETE", f"/{LUN_B}") != actor
+    wait_for("both follow edits as ever", lambda: not has(first, LUN_B) and not has(second, LUN_B))
