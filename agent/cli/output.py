@@ -54,6 +54,15 @@ def paint(text: str, role: str) -> str:
     return f"\x1b[{code}m{text}\x1b[0m" if code and text else text
 
 
+def clipped(line: str, width: int) -> str:
+    """A line that may be painted, in at most `width` columns; `>` marks where it was cut."""
+    letters = [found for found in re.finditer(r"\x1b\[\d+m|(.)", line) if found[1]]
+    if len(letters) <= width:
+        return line
+    kept = line[: letters[width - 1].start()]
+    return kept + ("\x1b[0m>" if "\x1b" in kept else ">")
+
+
 def printable(text: str) -> str:
     """`text` with everything that could move a cursor or hide text (controls, bidi marks) written out as an escape.
 

@@ -55,7 +55,7 @@ def screen(console: Console, selection: Selection, whole: Mapping[str, Any], roo
     document = selection.of_status(whole) if selection.narrows else whole
     nodes, hidden = document.get("nodes") or [], []
     if room is not None and not console.verbose and len(nodes) > room // 4 + 1:
-        nodes = sorted(nodes, key=is_well)
+        nodes = sorted(nodes, key=_worst_first)
         nodes, hidden = nodes[: room // 4], nodes[room // 4 :]
     yield from _head(console, whole)
     yield ""
@@ -66,6 +66,11 @@ def screen(console: Console, selection: Selection, whole: Mapping[str, Any], roo
     yield from _luns(console, document, selection)
     yield from _conflicts(console, document)
     yield from _problems(console, document)
+
+
+def _worst_first(node: Mapping[str, Any]) -> tuple[bool, int]:
+    maps = (severity(state, CELL_SEVERITY) for state, count in (node.get("cells") or {}).items() if count)
+    return is_well(node), min(maps, default=len(CELL_SEVERITY))
 
 
 def _head(console: Console, document: Mapping[str, Any]) -> Iterator[str]:

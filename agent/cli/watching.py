@@ -10,7 +10,7 @@ import click
 
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
-from agent.cli.output import Cell, aligned, one_line
+from agent.cli.output import Cell, aligned, clipped, one_line
 
 F = TypeVar("F", bound=Callable[..., Any])
 Seen = TypeVar("Seen")
@@ -102,14 +102,15 @@ def _in_place(console: Console, looks: Iterable[tuple[Seen, str]], frame: Callab
     try:
         click.echo(WRAP_OFF + CLEAR, nl=False, color=True)
         for seen, fault in looks:
-            room = max(console.size.lines, 4) - 2
+            width, height = console.size
+            room = max(height, 4) - 2
             lines = list(frame(seen, room))
             if len(lines) > room:
                 lines[room - 1 :] = [f"and {len(lines) - room + 1} more lines"]
             at = at if fault else time.strftime("%H:%M:%S")
             lines.append(console.paint(f"OLD, as of {at}: {fault}", "failed") if fault else f"{at}, Ctrl-C ends")
             # Cleared first: after a line that fills the screen, clearing would take its last letter.
-            click.echo(HOME + "".join(f"{CLEAR_LINE}{line}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
+            click.echo(HOME + "".join(f"{CLEAR_LINE}{clipped(line, width)}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
     finally:
         click.echo(WRAP_ON, nl=False, color=True)
 

@@ -4,7 +4,22 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from agent.cli.output import Cell, Painted, age_text, aligned, counts_text, one_line, printable, severity, short, size_text, text_of, tsv
+from agent.cli.output import (
+    Cell,
+    Painted,
+    age_text,
+    aligned,
+    clipped,
+    counts_text,
+    one_line,
+    paint,
+    printable,
+    severity,
+    short,
+    size_text,
+    text_of,
+    tsv,
+)
 from store.text import visible
 
 cells = st.text(max_size=12) | st.builds(Painted, st.text(max_size=12), st.sampled_from(["healthy", "failed", "", "?"]))
@@ -84,3 +99,8 @@ def test_a_missing_value_is_a_dash_for_people_and_empty_in_tsv() -> None:
 
 def test_json_values_as_cells() -> None:
     assert [text_of(v) for v in (None, "", True, [], ["a", 1], 3)] == ["-", "-", "yes", "-", "a,1", "3"]
+
+
+def test_a_line_is_cut_by_what_is_seen_of_it() -> None:
+    line = paint("failed", "failed") + " 0/2"
+    assert (clipped(line, 10), clipped(line, 4), clipped("failed", 4)) == (line, paint("fai", "failed") + ">", "fai>")

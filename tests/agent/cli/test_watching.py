@@ -42,7 +42,8 @@ def test_a_pipe_gets_each_change_and_no_mere_ages(run: Any, command: str) -> Non
 
 def test_a_terminal_is_told_when_what_it_shows_is_old(run: Any, command: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watching, "sys", SimpleNamespace(stdout=SimpleNamespace(isatty=lambda: True, flush=sys.stdout.flush)))
-    frames = run(*command.split(), "--watch", env={"LINES": "24"}).stdout.split(watching.HOME)[1:]
+    frames = run(*command.split(), "--watch", env={"LINES": "24", "COLUMNS": "80"}).stdout.split(watching.HOME)[1:]
     assert ["OLD, as of" in frame for frame in frames] == [False, False, True, False]
     assert all(frame.count("\n") < 24 for frame in frames)
+    assert max(map(len, frames[2].replace(watching.CLEAR_LINE, "").splitlines())) == 80
     assert ("partial" in frames[-1], "offline" in frames[-1]) == (command != "node ls", command in ("status", "node ls"))
