@@ -109,6 +109,8 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     group.create_task(node.keys.run(), name="keys"),
                     group.create_task(node.address.run(), name="address"),
                 ]
+                if node.alerts is not None:
+                    tasks.append(group.create_task(node.alerts.run(), name="alerts"))
                 serving = [group.create_task(server.serve(sockets=[local_socket]), name="api")]
                 serving += [group.create_task(port.run(), name="web") for port in ports]
                 gc.collect()
@@ -201,6 +203,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         applied_clock = AppliedClock(records, guard)
         host = Host(settings, birth.name, records, applied_clock, picture, engine, skew.known)
         keeper = HealthKeeper(database, engine)
+        news = asyncio.Event()
 
         def published(change: Publish) -> None:
             picture.news(change)
@@ -211,6 +214,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             departure.news(change)
             address.news(change)
             sources.news(change)
+            news.set()
             if change.settled:
                 guard.settled(engine.replica.fold.clock, engine.replica.knows)
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
@@ -243,6 +247,12 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         history, sources = History(engine, picture, writer, database), EventSources(engine, picture, events, members.standing)
         acting = (runner, picture, writer, host, members, alarms, departure, levels, skew)
         node = Node(settings, birth, *acting, counters, history, events, sources, logins, endings, rekeying, address)
+        if settings.alerts.wanted:
+            from agent.alerts.loop import Alerts  # with mail and HTTP clients, which other agents do without
+
+            alerts = Alerts(node, records, news)
+            await alerts.open()
+            node = dataclasses.replace(node, alerts=alerts)
         api = make_app(node)
         server = make_server(api, events.end_streams, protocol=local_protocol(settings.api.admin_group))
         page = None

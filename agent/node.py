@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from agent.access.logins import Logins
 from agent.cluster.address import OwnAddress
@@ -23,6 +24,9 @@ from agent.picture.skew import ClockSkew
 from agent.settings.file import Settings
 from gossip.runner import Runner
 from store.codes.entry import Code
+
+if TYPE_CHECKING:
+    from agent.alerts.loop import Alerts
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,3 +57,5 @@ class Node:
     metrics: SharedAnswer = field(default_factory=SharedAnswer)
     unserved: dict[Code, str] = field(default_factory=dict)
     """Why a port that the settings name is not served."""
+    alerts: "Alerts | None" = None
+    """None where the settings name no destination."""

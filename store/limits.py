@@ -180,6 +180,9 @@ LIMITS: dict[str, Limit] = {
     "storage_cfg_storages": Limit(
         256, "storages", "of a storage.cfg; a node tells of those that may be on LUNs", "the others are left out"
     ),
+    "alert_marks": Limit(256, "findings", "what a node tells of the last alert, one for each node and code", "the others count as one"),
+    "alert_lines": Limit(50, "lines", "the LUNs, and the findings, in one alert; the most urgent come first", "the others are counted"),
+    "alert_seconds": Limit(15, "seconds", "one try to send an alert", "it has failed, and the next node sends"),
     "chap_file_bytes": Limit(256 * KIB, "bytes", "the file with CHAP credentials; far more than a thousand", "nothing of it is used"),
     "nvme_subsystems": Limit(256, "subsystems", "native NVMe subsystems that a node reports", "the others are not reported"),
     "nvme_namespaces": Limit(64, "namespaces", "of one subsystem, listed in its cell", "the first are listed, all are judged"),

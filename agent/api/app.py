@@ -18,6 +18,7 @@ from agent.access.clients import Client, require_writer
 from agent.api.catching_up import CatchingUp, is_caught_up
 from agent.api.errors import http_error, pathmesh_error, unforeseen
 from agent.api.operations import (
+    alerts,
     cluster,
     config,
     conflicts,
@@ -65,6 +66,7 @@ OPERATIONS: tuple[Operation, ...] = (
     *options.OPERATIONS,
     *history.OPERATIONS,
     *events.OPERATIONS,
+    *alerts.OPERATIONS,
     *recording.OPERATIONS,
     *web.OPERATIONS,
     Operation("GET", "/v1/openapi.json", get_openapi, "This API as an OpenAPI document"),

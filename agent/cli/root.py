@@ -31,6 +31,7 @@ SECTIONS = {
         "doctor": "agent.cli.commands.doctor:doctor",
         "backup": "agent.cli.commands.backup:backup",
         "restore": "agent.cli.commands.backup:restore",
+        "alerts": "agent.cli.commands.alerts:alerts",
         "web-login": "agent.cli.commands.web:web_login",
         "web-sessions": "agent.cli.commands.web:web_sessions",
     },

@@ -147,6 +147,13 @@ class Host:
         """Give it the runner that its health goes to."""
         self._polling.attach(runner)
 
+    def tell_also(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
+        """Have these in the node's report from now on, in place of those that were given before."""
+        state = self._state
+        if (cells, notes) != (state.more_cells, state.more_notes):
+            state.more_cells, state.more_notes = cells, notes
+            state.poll.set()
+
     def news(self, change: Publish) -> None:
         """Wake apply when the configuration moved, and a poll when somebody accepted paths, or maintenance begins or ends."""
         self._applying.news(change)

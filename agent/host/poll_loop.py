@@ -181,7 +181,7 @@ class PollLoop:
         cells = self._storages(self._cells) if self._cells else []  # before the first whole poll nobody knows which maps there are
         cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
         told = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
-        told += [self._reach_cell(), *self._offers()]
+        told += [self._reach_cell(), *self._offers(), *self._state.more_cells]
         self._runner.observe(told)
         self._told = (config, told) if config is self._picture.config else None
         self._took = time.perf_counter() - begun
@@ -250,7 +250,7 @@ class PollLoop:
         heard = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
         detail = msgspec.structs.replace(
             told,
-            notes=[*told.notes, *self._checks.notes, *heard],
+            notes=[*told.notes, *self._checks.notes, *heard, *self._state.more_notes],
             level=level.LEVEL,
             version=__version__,
             asks_for_paths=self._regained.asking or UNSET,

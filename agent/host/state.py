@@ -1,10 +1,12 @@
 """What the loops of this host share."""
 
 import asyncio
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from agent.settings.file import MultipathSettings
 from apply.health.outcome import ApplyOutcome
+from store.health.cells import Cell
 
 
 @dataclass(eq=False, slots=True)
@@ -26,3 +28,6 @@ class HostState:
     """What the last reconcile came to; None before the first."""
     awaited: frozenset[str] = frozenset()
     """The maps, by WWID, that apply looks after as soon as all their paths are usable."""
+    more_cells: Sequence[Cell] = ()
+    more_notes: Sequence[str] = ()
+    """What the rest of the agent has each poll tell: cells, and notes among the node's facts."""

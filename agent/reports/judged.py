@@ -15,6 +15,7 @@ from apply.config.detection import ignored
 from apply.config.unseen import mistyped
 from apply.health.outcome import ApplyState
 from store.codes.cluster import LEVEL_ABOVE
+from store.codes.host import ALERT_FAILED
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Reporter
 
@@ -41,7 +42,7 @@ def evidence(node: Node, *, at_work: bool = False) -> Evidence:
     return Evidence(
         rows=picture.rows_counting(node.birth.name) if counts_here else {kind: picture.rows(kind) for kind in KINDS},
         reporters=reporters,
-        notes={name: [*picture.node_facts(name).notes, *_set_back(node, name)] for name in fresh if not _needs_nothing(node, name)},
+        notes={name: _notes(node, name) for name in fresh},
         problems=(
             *config.problems,
             *without_effect(config.model, hosts),
@@ -53,6 +54,14 @@ def evidence(node: Node, *, at_work: bool = False) -> Evidence:
         recent=recent(node, {each.code for each in own}),
         name_of=config.model.name_of,
     )
+
+
+def _notes(node: Node, name: str) -> list[str]:
+    """What the node tells of itself. One that needs no multipath lacks nothing of it, but may be the one that sends alerts."""
+    notes = node.picture.node_facts(name).notes
+    if _needs_nothing(node, name):
+        return [note for note in notes if note.startswith(ALERT_FAILED)]
+    return [*notes, *_set_back(node, name)]
 
 
 def _set_back(node: Node, name: str) -> Iterator[str]:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 from agent.settings.kinds import (
+    MAIL_ADDRESS,
     WILDCARDS,
     AbsolutePath,
     DaemonSocket,
@@ -20,13 +21,17 @@ from agent.settings.kinds import (
     Flag,
     ListenAddress,
     Loopback,
+    MailAddresses,
     Matching,
     Mode,
     Networks,
     OneOf,
     PathOrNone,
+    Server,
     SettingKind,
+    UrlOrFile,
     Whole,
+    is_loopback,
 )
 from store.codes.files import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
@@ -274,6 +279,85 @@ class ProxmoxSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AlertsSettings:
+    """Whom this node tells when something is wrong: see [alerts](alerts.md)."""
+
+    mail_to: tuple[str, ...] = field(default=(), metadata=_about(MailAddresses(), "Who gets alerts by mail."))
+    mail_from: str | None = field(
+        default=None,
+        metadata=_about(
+            Matching(MAIL_ADDRESS, "a plain mail address"),
+            "The sender of the mails.",
+            shown="`pathmesh@` and the host's name",
+            example="pathmesh@example.org",
+        ),
+    )
+    smtp: str = field(default="localhost:25", metadata=_about(Server(), "The server that takes the mails."))
+    smtp_tls: str = field(
+        default="auto",
+        metadata=_about(
+            OneOf("auto", "starttls", "tls", "off"),
+            "How mails are encrypted on their way there. `auto` is `tls` on port 465, else `off` on the loopback and `starttls` elsewhere.",
+        ),
+    )
+    smtp_user: str | None = field(
+        default=None,
+        metadata=_about(
+            Matching(re.compile("[!-~]+"), "a name in ASCII without blanks"), "Who logs in there.", shown="no login", example="pathmesh"
+        ),
+    )
+    smtp_password_file: Path | None = field(
+        default=None,
+        metadata=_about(
+            AbsolutePath(),
+            "The file whose first line is that user's password (mode 0600). It is read at each try.",
+            shown="none",
+            example="/etc/pathmesh/smtp-password",
+        ),
+    )
+    webhook: str | None = field(
+        default=None,
+        repr=False,
+        metadata=_about(
+            UrlOrFile(),
+            "Where alerts are posted as JSON. A URL with a token in it belongs into a file of its own (mode 0600).",
+            shown="none",
+            example="/etc/pathmesh/webhook",
+        ),
+    )
+    program: Path | None = field(
+        default=None,
+        metadata=_about(
+            AbsolutePath(),
+            "A program that gets each alert as JSON on its standard input.",
+            shown="none",
+            example="/usr/local/sbin/page-admin",
+        ),
+    )
+    gather_seconds: int = field(
+        default=120, metadata=_about(Whole(1, 3600), "What follows a message within this time comes as one more, in seconds.")
+    )
+    remind_seconds: int = field(
+        default=86_400, metadata=_about(Whole(60, 31_536_000), "After how long a message that still holds is sent again, in seconds.")
+    )
+    grace_seconds: int = field(
+        default=30, metadata=_about(Whole(1, 3600), "How long an agent or a multipathd may be away before that is told, in seconds.")
+    )
+
+    @property
+    def wanted(self) -> bool:
+        """Whether there is any destination."""
+        return bool(self.mail_to or self.webhook or self.program)
+
+    @property
+    def encryption(self) -> str:
+        """`smtp_tls`, with `auto` decided."""
+        if self.smtp_tls != "auto":
+            return self.smtp_tls
+        return "tls" if self.smtp.endswith(":465") else "off" if is_loopback(self.smtp) else "starttls"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LogSettings:
     """What the agent logs, on standard error."""
 
@@ -295,6 +379,7 @@ class Settings:
     metrics: MetricsSettings = field(default_factory=MetricsSettings)
     multipath: MultipathSettings = field(default_factory=MultipathSettings)
     proxmox: ProxmoxSettings = field(default_factory=ProxmoxSettings)
+    alerts: AlertsSettings = field(default_factory=AlertsSettings)
     log: LogSettings = field(default_factory=LogSettings)
     source: Path | None = None
 
@@ -313,6 +398,7 @@ TABLES: dict[str, type[Any]] = {
     "metrics": MetricsSettings,
     "multipath": MultipathSettings,
     "proxmox": ProxmoxSettings,
+    "alerts": AlertsSettings,
     "log": LogSettings,
 }
 
@@ -379,11 +465,12 @@ def _typed(document: dict[str, Any], file: Path) -> tuple[Settings, list[Setting
             message = f"unknown table or setting; there are {_bracketed(TABLES)}"
             faults.append(SettingFault(name, message, _nearest(name, list(TABLES))))
         elif not isinstance(content, dict):
-            faults.append(SettingFault(name, f"{_quoted(content)} refused; expected a table, [{name}]"))
+            faults.append(SettingFault(name, f"{_refused(name, content)} refused; expected a table, [{name}]"))
         else:
             tables[name] = _table(name, table, content, faults)
     settings = Settings(**tables, source=file)
     faults.extend(_relations(settings))
+    faults.extend(_login(settings.alerts))
     return settings, faults
 
 
@@ -401,7 +488,7 @@ def _table(name: str, table: type[Any], content: dict[str, Any], faults: list[Se
             values[key] = kind.parse(value)
         except ValueError:
             hint = _nearest(value, list(kind.words)) if isinstance(kind, OneOf) and isinstance(value, str) else ""
-            faults.append(SettingFault(f"{name}.{key}", f"{_quoted(value)} refused; expected {kind.expected}", hint))
+            faults.append(SettingFault(f"{name}.{key}", f"{_refused(name, value)} refused; expected {kind.expected}", hint))
     return table(**values)
 
 
@@ -415,6 +502,21 @@ def _relations(settings: Settings) -> list[SettingFault]:
         message = f"{_quoted(gossip.join_listen)} refused: gossip.listen has this port already"
         return [SettingFault("gossip.join_listen", message)]
     return []
+
+
+def _login(alerts: AlertsSettings) -> list[SettingFault]:
+    """What must hold for a login at the mail server."""
+    if (alerts.smtp_user is None) != (alerts.smtp_password_file is None):
+        lacking = "smtp_user" if alerts.smtp_user is None else "smtp_password_file"
+        return [SettingFault(f"alerts.{lacking}", "not set; a login needs both smtp_user and smtp_password_file")]
+    if alerts.smtp_user is not None and alerts.encryption == "off" and not is_loopback(alerts.smtp):
+        return [SettingFault("alerts.smtp_tls", "'off' refused: the password would cross the network in the clear", 'use "auto"')]
+    return []
+
+
+def _refused(table: str, value: object) -> str:
+    """A value at fault. Among those of alerts a secret may have got into any place."""
+    return "the value is" if table == "alerts" else _quoted(value)
 
 
 def _located(fault: SettingFault) -> str:
@@ -444,8 +546,13 @@ def kind_of(row: "Field[Any]") -> SettingKind:
 
 
 def effective(settings: Settings) -> dict[str, dict[str, str | int | bool | list[str] | None]]:
-    """All settings as plain JSON values, by table."""
-    return {name: {row.name: _plain(getattr(getattr(settings, name), row.name)) for row in fields(table)} for name, table in TABLES.items()}
+    """All settings as plain JSON values, by table; of a secret only that it is set."""
+    return {name: {row.name: _plain(_shown(getattr(settings, name), row)) for row in fields(table)} for name, table in TABLES.items()}
+
+
+def _shown(table: object, row: "Field[Any]") -> object:
+    value = getattr(table, row.name)
+    return value if row.repr or value is None else "(hidden)"
 
 
 def _plain(value: object) -> str | int | bool | list[str] | None:

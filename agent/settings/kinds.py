@@ -176,6 +176,20 @@ class ListenAddress(Endpoint):
         return found
 
 
+def is_loopback(endpoint: str) -> bool:
+    """Whether HOST:PORT is of the loopback."""
+    host = endpoint.rpartition(":")[0].lower()
+    return host in ("localhost", "[::1]") or bool(re.fullmatch(r"127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}", host))
+
+
+class Server(Endpoint):
+    """HOST:PORT of a server that this node connects to."""
+
+    def __init__(self) -> None:
+        super().__init__("", wildcard=False)
+        self.expected = self.expected.partition(";")[0]
+
+
 class Loopback(Endpoint):
     """HOST:PORT of the loopback, which nobody reaches from outside the host."""
 
@@ -185,10 +199,48 @@ class Loopback(Endpoint):
 
     def parse(self, value: object) -> str:
         found = super().parse(value)
-        host = found.rpartition(":")[0].lower()
-        if host not in ("localhost", "[::1]") and not re.fullmatch(r"127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}", host):
+        if not is_loopback(found):
             raise ValueError
         return found
+
+
+MAIL_ADDRESS = re.compile(r"[\w+=%'-]{1,64}(?:\.[\w+=%'-]{1,64}){0,8}(?:@[A-Za-z0-9-]{1,63}(?:\.[A-Za-z0-9-]{1,63}){0,8})?", re.ASCII)
+
+
+class MailAddresses(_Plain):
+    """A list of mail addresses, or one; each counts once."""
+
+    MOST = 8
+    expected = f'a list of at most {MOST} plain mail addresses, as ["storage@example.org", "root"]'
+
+    def parse(self, value: object) -> tuple[str, ...]:
+        found: list[Any] = value if isinstance(value, list) else [value]
+        if len(found) > self.MOST or not all(isinstance(each, str) and MAIL_ADDRESS.fullmatch(each) for each in found):
+            raise ValueError
+        return tuple({each.lower(): each for each in found}.values())
+
+    def show(self, value: Any) -> str:
+        return "[" + ", ".join(map(super().show, value)) + "]"
+
+
+def is_url(text: str) -> bool:
+    """Whether it is an http or https URL that can be asked for as it stands."""
+    from urllib.parse import urlsplit  # few settings have one, and each command reads them
+
+    found = re.fullmatch(rf"(?=[!-~]+$)https?://(?:[^/?#\[\]]*@)?(?!\*){_HOST}(?::[0-9]{{1,5}})?(?:[/?].*)?", text)
+    try:
+        return found is not None and urlsplit(text).port != 0
+    except ValueError:
+        return False
+
+
+class UrlOrFile(_Plain):
+    """A URL, or the path of a file that holds one."""
+
+    expected = "an http:// or https:// URL in ASCII without blanks, or the absolute path of a file that holds one"
+
+    def parse(self, value: object) -> str:
+        return value if isinstance(value, str) and is_url(value) else str(AbsolutePath().parse(value))
 
 
 _MEANT_OCTAL = frozenset({400, 440, 444, 500})

@@ -90,12 +90,23 @@ class HostPrograms:
         return shutil.which(name, path=self.search) is not None
 
     async def run(self, *argv: str, seconds: float) -> Output:
+        return await self._run(argv, asyncio.subprocess.DEVNULL, seconds)
+
+    async def feed(self, program: str, given: bytes, *, seconds: float) -> Output:
+        """As `run`, with this on its standard input."""
+        with _memory() as stdin:
+            stdin.write(given)
+            stdin.flush()
+            stdin.seek(0)
+            return await self._run((program,), stdin.fileno(), seconds)
+
+    async def _run(self, argv: tuple[str, ...], stdin: int, seconds: float) -> Output:
         name, program = argv[0], self._startable(argv[0])
         try:
             process = await asyncio.create_subprocess_exec(
                 program,
                 *argv[1:],
-                stdin=asyncio.subprocess.DEVNULL,
+                stdin=stdin,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,
                 env=_environment(self.search),

@@ -6,11 +6,12 @@
     python -m scripts.golden notes [DIRECTORY]
     python -m scripts.golden trust [DIRECTORY]
     python -m scripts.golden backups [DIRECTORY]
+    python -m scripts.golden alerts [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
-feature level 3 stores, the sixth a backup.
+feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert.
 """
 
 import asyncio
@@ -20,6 +21,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from gossip.wire import codec
+from scripts.golden.alerts import alert_files
 from scripts.golden.backups import backup_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
@@ -91,6 +93,8 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, DIRECTORIES)
         case ["cells"] | ["cells", _]:
             files(directory, {CELLS: cell_files})
+        case ["alerts"] | ["alerts", _]:
+            files(directory, {"alerts-1": alert_files})
         case ["notes"] | ["notes", _]:
             files(directory, {NOTES: note_files})
         case ["trust"] | ["trust", _]:
@@ -98,7 +102,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["backups"] | ["backups", _]:
             files(directory, {"backups-1": backup_files})
         case _:
-            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups [DIRECTORY]")
+            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts [DIRECTORY]")
     sum_up(directory)
 
 

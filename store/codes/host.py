@@ -283,6 +283,20 @@ SAME_INITIATOR = NOTES.code(
     "mehrere Hosts haben einen iSCSI-Initiator-Namen: ein Target hält sie für einen und beendet dessen Sitzung, wenn der andere kommt",
     "give each its own (`iscsi-iname`) in /etc/iscsi/initiatorname.iscsi, tell the array, and restart iscsid once nothing uses its LUNs",
 )
+ALERT_FAILED = NOTES.code(
+    "alert-failed",
+    WARNING,
+    "an alert could not be sent",
+    "eine Benachrichtigung konnte nicht gesendet werden",
+    "mend the receiver, or `[alerts]` in that node's settings and restart its agent; then `pathmesh alerts test` there",
+)
+NO_ALERTS = NOTES.code(
+    "no-alerts",
+    INFO,
+    "a test of alerts was asked for, and the node has no destination",
+    "Benachrichtigungen sollten getestet werden, und der Knoten hat kein Ziel",
+    "set `alerts.mail_to`, `alerts.webhook` or `alerts.program` in its settings, and restart its agent",
+)
 NO_KERNEL_EVENTS = NOTES.code(
     "no-kernel-events",
     WARNING,

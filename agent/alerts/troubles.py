@@ -1,0 +1,129 @@
+"""Which findings are worth a message yet, and whose absence says nothing: a restart neither raises an alarm nor ends one. Pure."""
+
+import hashlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from agent.alerts.report import Marks
+from store.codes.entry import Severity
+from store.codes.finding import Finding
+from store.codes.host import APPLY_BEHIND, DAEMON, RECONFIGURE_PENDING
+from store.codes.maps import FLAPPING, IO_HANGS, MAPS, NOT_REPORTED, UNKNOWN
+from store.limits import limit
+
+_OF_PATHS = frozenset({*MAPS.entries, IO_HANGS})
+"""No start of an agent brings these about."""
+_PASSING = frozenset({*UNKNOWN.entries, *DAEMON.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
+"""A restart of an agent or of multipathd does."""
+SILENT = "silent"
+_REST = " more"
+
+
+class Paths(NamedTuple):
+    """The paths of one LUN on one node; `gone` are the identities of the failed and the missing ones."""
+
+    usable: int
+    expected: int
+    gone: tuple[str, ...] = ()
+
+
+class Trouble(NamedTuple):
+    """A finding on one node, or on none. `of_agent`: the agent finds it of itself."""
+
+    finding: Finding
+    paths: Paths | None = None
+    of_agent: bool = False
+
+    @property
+    def node(self) -> str:
+        """Empty for what holds of the whole cluster."""
+        return "".join(self.finding.nodes)
+
+    @property
+    def key(self) -> str:
+        """Its place among the marks. All ways of not being heard are one."""
+        code = self.finding.code
+        return f"{self.node} {SILENT if code.startswith('reporter-') else code[:40]}"
+
+
+@dataclass(frozen=True)
+class Situation:
+    """What is wrong at one moment, by key.
+
+    `ripe` is what is worth a message, `nearly` what goes with one: the nodes of a partition's other side do not fall silent in the same
+    second. Of the `unsure` nodes it is not known that a trouble is over. `well`: nothing is wrong, unknown or pending.
+    """
+
+    troubles: Mapping[str, Sequence[Trouble]]
+    hashes: Marks
+    ripe: frozenset[str]
+    nearly: frozenset[str]
+    unsure: frozenset[str]
+    well: bool
+
+    @property
+    def settling(self) -> bool:
+        """Whether a node came or went a moment ago."""
+        return "" in self.unsure
+
+    def marks(self, sent: Marks, new: Collection[str]) -> Marks:
+        """What stands for somebody who was told `sent`, and is now told the keys in `new` too."""
+        found = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
+        for key, mark in sent.items():
+            node, _, code = key.partition(" ")
+            if node in self.unsure and key != _REST and (key not in found or code not in _OF_PATHS):
+                found[key] = mark
+        ordered, most = sorted(found.items()), limit("alert_marks")
+        return dict(ordered[:most]) | ({_REST: _hash(ordered[most:])} if ordered[most:] else {})
+
+
+class Watch:
+    """Remembers since when each trouble stands, and each node is as it is. Times are seconds of a monotonic clock."""
+
+    def __init__(self, grace: float) -> None:
+        self._grace = grace
+        self._since: dict[str, float] = {}
+        self._lives: dict[tuple[str, int | None], float] = {}
+
+    def look(self, found: Iterable[Trouble], lives: Mapping[str, int | None], now: float, *, healthy: bool) -> Situation:
+        """`lives` has the boot epoch of each node that counts, None while its LUNs are not known; `healthy` is the cluster's state."""
+        troubles: dict[str, list[Trouble]] = {}
+        for each in _steady(list(found)):
+            troubles.setdefault(each.key, []).append(each)
+        self._since = {key: self._since.get(key, now) for key in troubles}
+        self._lives = {life: self._lives.get(life, now) for life in lives.items()}
+        settling = {node for (node, _), since in self._lives.items() if now - since < self._grace}
+        if settling:
+            settling.add("")  # what is said of the configuration goes by what the nodes see
+
+        def lasted(seconds: float) -> frozenset[str]:
+            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _is_sure(troubles[key][0], settling))
+
+        hashes = {key: _hash(sorted({_essence(each) for each in alike})) for key, alike in troubles.items()}
+        unsure = frozenset(settling).union(node for node, life in lives.items() if life is None)
+        return Situation(troubles, hashes, lasted(self._grace), lasted(self._grace / 2), unsure, healthy and not troubles)
+
+
+def _is_sure(trouble: Trouble, settling: Collection[str]) -> bool:
+    code = trouble.finding.code
+    return code in _OF_PATHS or not (code in _PASSING or trouble.of_agent or trouble.node in settling)
+
+
+def _steady(found: Sequence[Trouble]) -> Iterable[Trouble]:
+    """Of a LUN that flaps only that and its errors are told: each of its turns would be news."""
+    flapping = {(each.node, each.finding.ids) for each in found if each.finding.code == FLAPPING}
+    for each in found:
+        if (each.node, each.finding.ids) not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR:
+            yield each
+
+
+def _essence(trouble: Trouble) -> tuple[str, ...]:
+    """What makes it news if it changes. Not its words: they have times in them, and differ between versions."""
+    found, paths = trouble.finding, trouble.paths
+    usable = str(paths.usable) if paths is not None and found.code in _OF_PATHS and found.code != FLAPPING else ""
+    return (found.severity.value, usable, *found.ids)
+
+
+def _hash(items: Iterable[tuple[str, ...]]) -> str:
+    return hashlib.sha256("\n".join(map(" ".join, items)).encode()).hexdigest()[:12]

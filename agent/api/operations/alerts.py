@@ -1,0 +1,23 @@
+"""Trying this node's alerts."""
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from agent.api.requests import json_response
+from agent.api.routes import Access, Operation
+from agent.node import Node
+from store.codes.host import NO_ALERTS
+from store.errors import UsageError
+
+
+async def post_test(node: Node, _: Request) -> Response:
+    if node.alerts is None:
+        raise UsageError(f"the agent of {node.birth.name} was started without a destination for alerts", code=NO_ALERTS)
+    return json_response({"node": node.birth.name, "destinations": await node.alerts.test()})
+
+
+OPERATIONS = (
+    Operation(
+        "POST", "/v1/alerts/test", post_test, "Send a test to each destination in this node's settings, and say how it went", Access.WRITE
+    ),
+)

@@ -1,0 +1,130 @@
+"""Mail, webhook and program against real ones, and their settings."""
+
+import json
+import socket
+import ssl
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiosmtpd.smtp import AuthResult
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
+
+from agent.alerts.destinations import NotSent, destinations
+from agent.settings.file import AlertsSettings, check, effective
+
+MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
+
+
+async def tried(seconds: float = 15, **settings: Any) -> str:
+    """Why it failed; empty if it did not."""
+    [destination] = destinations(AlertsSettings(**settings), "c", seconds)
+    try:
+        await destination.send(MESSAGE)
+    except NotSent as fault:
+        assert "s3cret" not in fault.why + destination.id + destination.label
+        return fault.why
+    return ""
+
+
+def written(file: Path, text: str, mode: int = 0o600) -> Path:
+    file.write_text(text)
+    file.chmod(mode)
+    return file
+
+
+@pytest.fixture
+def tls(tmp_path: Path) -> ssl.SSLContext:
+    key, name, now = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test"), datetime.now(UTC)
+    builder = x509.CertificateBuilder(name, name, key.public_key(), 1, now - timedelta(1), now + timedelta(1))
+    builder = builder.add_extension(x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]), critical=False)
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    (tmp_path / "pem").write_bytes(builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM) + private)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "pem")
+    return context
+
+
+@pytest.mark.anyio
+async def test_mail(mailbox: Any) -> None:
+    box = mailbox()
+    assert not await tried(mail_to=["root"], smtp=box.address)
+    assert box.got[0]["Subject"] == "größer" and box.got[0].get_content().split() == ["ä", ".", "end"]
+    assert "no STARTTLS" in await tried(mail_to=["root"], smtp=box.address, smtp_tls="starttls") and len(box.got) == 1
+    box.answer = "554 s3cret"
+    assert "refused the mail (554)" in await tried(mail_to=["root"], smtp=box.address)
+
+
+@pytest.mark.anyio
+@pytest.mark.filterwarnings("ignore:Session.login_data")
+async def test_tls_and_login(mailbox: Any, hook: Any, tls: ssl.SSLContext, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def knows(*asked: Any) -> AuthResult:
+        return AuthResult(success=asked[-1].password == b"s3cret", handled=False)
+
+    box, password = mailbox(tls_context=tls, auth_required=True, authenticator=knows), written(tmp_path / "pw", "s3cret\r\n")
+    login: Any = {"mail_to": ["root"], "smtp": box.address, "smtp_tls": "starttls", "smtp_user": "me", "smtp_password_file": password}
+    ways = [login, {"mail_to": ["root"], "smtp": mailbox(ssl_context=tls).address, "smtp_tls": "tls"}, {"webhook": hook(tls).url}]
+    for way in ways:
+        assert "certificate is not trusted" in await tried(**way)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "pem"))
+    assert [await tried(**way) for way in ways] == ["", "", ""]
+    written(password, "s3cret2")
+    assert "refused user or password" in await tried(**login)
+
+
+@pytest.mark.anyio
+async def test_webhook(hook: Any, tmp_path: Path) -> None:
+    server, file = hook(), tmp_path / "url"
+    assert "no such file" in await tried(webhook=str(file))
+    assert "holds no http" in await tried(webhook=str(written(file, "s3cret")))
+    assert "chmod 600" in await tried(webhook=str(written(file, server.url, 0o644)))
+    assert not await tried(webhook=str(written(file, server.url + "\n"))) and server.got == [MESSAGE]
+    ids = [destinations(AlertsSettings(webhook=each), "c", 1)[0].id for each in (str(file), server.url, server.url + "1")]
+    assert ids[0] == ids[1] != ids[2]
+    for server.status in (302, 500):
+        assert f"status {server.status}" in await tried(webhook=server.url)
+
+
+@pytest.mark.anyio
+async def test_a_server_that_refuses_or_is_silent() -> None:
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{server.getsockname()[1]}/s3cret"
+        assert await tried(webhook=url) == "connection refused"
+        server.listen()
+        assert await tried(0.1, webhook=url) == "no answer in time"
+
+
+@pytest.mark.anyio
+async def test_program(tmp_path: Path) -> None:
+    program = tmp_path / "s3cret"
+    assert "not there" in await tried(program=program)
+    assert not await tried(program=written(program, '#!/bin/sh\ncat > "$0.got"', 0o700))
+    assert json.loads(program.with_suffix(".got").read_text()) == MESSAGE
+    assert "status 3" in await tried(program=written(program, "#!/bin/sh\necho s3cret >&2; exit 3", 0o700))
+    assert "did not end" in await tried(0.1, program=written(program, "#!/bin/sh\nexec sleep 30", 0o700))
+
+
+@pytest.mark.parametrize(
+    ("lines", "key"),
+    [
+        ('webhook = "https://example.org/s3cret"', None),
+        ('webhook = "example.org/s3cret"', "webhook"),
+        ('webhook = "https://example.org/s3cret x"', "webhook"),
+        ('webhook = "https://[:::]/s3cret"', "webhook"),
+        ('smtp = "me:s3cret@example.org:25"', "smtp"),
+        ('smtp_password = "s3cret"', "smtp_password"),
+        ('mail_to = ["a@example.org\\nBcc: b"]', "mail_to"),
+        ('smtp_user = "me"', "smtp_password_file"),
+        ('smtp = "example.org:25"\nsmtp_tls = "off"\nsmtp_user = "me"\nsmtp_password_file = "/pw"', "smtp_tls"),
+    ],
+)
+def test_settings_are_checked_and_show_no_secret(tmp_path: Path, lines: str, key: str | None) -> None:
+    settings, faults = check(written(tmp_path / "settings", f"[alerts]\n{lines}\n"))
+    assert [fault.key for fault in faults] == ([f"alerts.{key}"] if key else [])
+    assert "s3cret" not in f"{settings.alerts} {effective(settings)} {faults}"

@@ -1,0 +1,169 @@
+"""Who sends what when: three nodes in virtual time."""
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from agent.alerts.message import Message, Origin, compose
+from agent.alerts.report import Report, Sent, decode_sent
+from agent.alerts.schedule import Schedule
+from agent.alerts.troubles import Paths, Trouble, Watch
+from scripts.golden.alerts import alert_files
+from store.codes.entry import Code
+from store.codes.finding import About, finding
+from store.codes.host import DAEMON_DOWN, WRITE_FAILED
+from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, PATH_FAILED, REPORTER_OFFLINE
+from store.health.detail import read
+from store.limits import limit
+
+NAMES = ("n1", "n2", "n3")
+
+
+def lun(name: str, usable: int = 1, node: str = "n3", code: Code = PATH_FAILED) -> Trouble:
+    return Trouble(finding(code, about=About.LUN, ids=[name], nodes=[node]), Paths(usable, 4, ("fc:1>2",)))
+
+
+class World:
+    def __init__(self) -> None:
+        self.now = 0
+        self.nodes = {name: (Watch(30), Schedule(name, 120, 86_400)) for name in NAMES}
+        self.sides: list[tuple[str, ...]] = [NAMES]
+        self.broken: set[str] = set()
+        self.healthy = True
+        self.last: Message = {}
+
+    def run(self, seconds: int, *troubles: Trouble, step: int = 1) -> list[tuple[int, str, str]]:
+        """The tries: after how many seconds, by whom, and what for."""
+        tries = []
+        for passed in range(0, seconds, step):
+            told = {name: read(schedule.report.told(), Report) for name, (_, schedule) in self.nodes.items()}
+            for side in self.sides:
+                tries += [(passed, name, what) for name in side if (what := self._look(name, {n: told[n] for n in side}, troubles))]
+            self.now += step
+        return tries
+
+    def _look(self, name: str, reports: dict[str, Report], troubles: tuple[Trouble, ...]) -> str:
+        watch, schedule = self.nodes[name]
+        away = [each for each in NAMES if each not in reports]
+        seen = [each for each in troubles if each.node not in away] + [Trouble(finding(REPORTER_OFFLINE, nodes=[each])) for each in away]
+        situation = watch.look(seen, {each: None if each in away else 1 for each in NAMES}, self.now, healthy=self.healthy)
+        for report in reports.values():
+            schedule.learn(report.sent, self.now - report.sent.at, self.now)
+        if (due := schedule.due(situation, reports, reports, self.now)) is None:
+            return ""
+        if name in self.broken:
+            schedule.failed(self.now)
+            return "failed"
+        schedule.worked(due, self.now, self.now)
+        self.last = compose(due, Origin("c", name, away), self.now)
+        return due.occasion
+
+
+@pytest.fixture
+def world() -> World:
+    found = World()
+    assert found.run(40) == []
+    return found
+
+
+def test_first_at_once_then_one_more_a_reminder_and_the_end(world: World) -> None:
+    assert world.run(10, lun("a")) == [(0, "n1", "problem")]
+    assert world.run(10, lun("a"), lun("b")) == []
+    assert world.run(400, lun("a"), lun("b"), lun("c")) == [(100, "n1", "change")]
+    assert world.run(90_000, lun("a"), lun("b"), lun("c"), step=300) == [(86_100, "n1", "reminder")]
+    assert "What to do: " in world.last["text"]
+    assert world.run(200_000, step=1000) == [(0, "n1", "resolved")]
+
+
+def test_one_more_lost_path_is_news_and_a_fault_after_the_end_is_a_first(world: World) -> None:
+    world.run(200, lun("a", 3))
+    assert world.run(200, lun("a", 2)) == [(0, "n1", "change")]
+    assert world.run(5) + world.run(5, lun("a")) == [(0, "n1", "resolved"), (0, "n1", "problem")]
+
+
+def test_what_came_and_went_between_two_messages_is_told(world: World) -> None:
+    world.run(10, lun("a"))
+    world.run(10, lun("a", 0, code=ALL_PATHS_FAILED))
+    assert world.run(400, lun("a")) == [(100, "n1", "change")]
+    assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
+
+
+def test_the_turns_of_a_flapping_lun_are_no_news(world: World) -> None:
+    world.run(200, lun("a"), lun("a", code=FLAPPING))
+    assert world.run(200, lun("a", 2, code=FLAPPING)) == []
+
+
+def test_nothing_is_well_that_is_not_known_to_be(world: World) -> None:
+    world.run(200, lun("a"))
+    world.healthy = False
+    assert world.run(200) == []
+
+
+def test_the_next_sends_after_a_failed_try_and_stays_the_sender(world: World) -> None:
+    world.broken = {"n1"}
+    assert world.run(200, lun("a")) == [(0, "n1", "failed"), (1, "n2", "problem")]
+    assert world.run(200) == [(0, "n2", "resolved")]
+
+
+def test_where_all_fail_they_take_turns_and_nothing_is_lost(world: World) -> None:
+    world.broken = set(NAMES)
+    assert [each[:2] for each in world.run(60, lun("a"))] == [(0, "n1"), (1, "n2"), (2, "n3"), (33, "n1")]
+    world.broken = set()
+    assert world.run(300) == [(4, "n2", "resolved")] and world.last["passed"]
+
+
+@pytest.mark.parametrize("name", ["n1", "n3"])
+def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str) -> None:
+    faults = (lun("a"), Trouble(finding(WRITE_FAILED, nodes=[name])))
+    world.run(200, *faults)
+    world.sides = [tuple(each for each in NAMES if each != name)]
+    assert world.run(25, *faults) == []
+    world.sides, world.nodes[name] = [NAMES], (Watch(30), Schedule(name, 120, 86_400))
+    assert world.run(10, faults[0]) + world.run(300, *faults) == []
+
+
+def test_what_a_start_brings_about_must_last_but_a_path_does_not_wait(world: World) -> None:
+    down, unwritten = Trouble(finding(DAEMON_DOWN, nodes=["n2"])), Trouble(finding(WRITE_FAILED, nodes=["n2"]))
+    assert world.run(20, down) + world.run(5) + world.run(40, down) == [(30, "n1", "problem")]
+    assert World().run(40, unwritten) == [(30, "n1", "problem")]
+    assert World().run(40, lun("a")) == [(0, "n1", "problem")]
+
+
+def test_each_side_of_a_partition_sends_once(world: World) -> None:
+    world.sides = [("n1", "n2"), ("n3",)]
+    world.run(3)
+    world.sides = [("n1",), ("n2",), ("n3",)]
+    assert world.run(600) == [(27, name, "problem") for name in NAMES]
+    assert "n3 is cut off from n1, n2" in world.last["text"]
+    world.sides = [NAMES]
+    assert [each[1:] for each in world.run(600)] == [("n1", "resolved")]
+
+
+def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> None:
+    many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
+    assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
+    assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
+    assert "WARNING: z Bcc: x, y, a0" in world.last["subject"]
+    assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
+
+
+def test_nonsense_is_read_as_nothing_sent() -> None:
+    assert read({"sent": {"number": 2**64 - 1, "at": "x", "marks": {"a": 1}}, "failed": -1}, Report) == Report()
+    assert decode_sent(b"\xff") == decode_sent(b"[]") == Sent()
+
+
+def test_what_was_released_reads_and_hashes_the_same() -> None:
+    golden, made = Path(__file__).parents[2] / "data/golden/alerts-1", dict(alert_files())
+    sent = decode_sent((golden / "record.json").read_bytes())
+    assert sent.number == 7 and sent == decode_sent(made["record.json"])
+    assert read(msgspec.json.decode((golden / "report.json").read_bytes()), Report) == Report(sent, 2)
+
+
+def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_nodes_count(world: World) -> None:
+    world.sides, fault = [("n1",), ("n2", "n3")], lun("a", node="n1")
+    world.run(600, fault, lun("b"))
+    world.nodes["n1"][1].learn(world.nodes["n2"][1].report.sent, 480, world.now)
+    assert world.run(2, fault, lun("b")) == []
+    world.sides = [NAMES]
+    assert world.run(600, fault, lun("b")) == [(30, "n1", "change")]
