@@ -28,13 +28,8 @@ _PASSES = 4
 """How often LUNs that changed meanwhile are encoded in turns; then the rest is done at once."""
 
 
-def status_document(node: Node) -> dict[str, Any]:
-    """The status of the cluster as this node sees it."""
-    return _document(node, [lun_json(node, row) for row in node.picture.rows(MULTIPATH_MAP).values()])
-
-
 async def status_body(node: Node) -> bytes:
-    """The same as JSON, as of the moment at which it returns. A LUN is encoded once for as long as only its ages change."""
+    """The cluster as this node sees it at the moment of the return. A LUN is encoded once for as long as only its ages change."""
     await _encode_in_turns(node)
     picture = node.picture
     texts = [picture.lun_texts.get(wwid) or _encode(node, row) for wwid, row in picture.rows(MULTIPATH_MAP).items()]

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from random import Random
-from types import TracebackType
+from types import SimpleNamespace, TracebackType
 from typing import Any, TypeVar
 
 import pytest
@@ -24,6 +24,7 @@ from agent.events.alarms import Alarms
 from agent.main import opened
 from agent.node import Node
 from agent.picture.picture import Picture
+from agent.reports.status import _document, lun_json
 from agent.settings.file import Settings, load
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve
@@ -39,7 +40,7 @@ from scripts.cluster.nodes import free_ports
 from scripts.cluster.planting import planting
 from store.document import Options
 from store.errors import UnavailableError
-from store.health.cells import Cell
+from store.health.cells import MULTIPATH_MAP, Cell
 from store.records import MemoryRecords
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
@@ -128,6 +129,21 @@ class MemoryNode:
     @property
     def endings(self) -> Endings:
         return Endings(self.engine, self.writer)
+
+    def shown(self, **parts: Any) -> Any:
+        """A stand-in for the whole node, as reports read it; with these parts besides, or instead."""
+        rest = {
+            "birth": SimpleNamespace(name=self.name, cluster_name="san"),
+            "logins": SimpleNamespace(fault=""),
+            "keys": SimpleNamespace(unsigned=False),
+            "unserved": {},
+        }
+        return SimpleNamespace(**vars(self) | rest | parts)
+
+    def status(self, **parts: Any) -> dict[str, Any]:
+        """Its status, worked out at once and without the texts that are kept."""
+        node = self.shown(**parts)
+        return _document(node, [lun_json(node, row) for row in node.picture.rows(MULTIPATH_MAP).values()])
 
     def tick(self) -> None:
         """Let the engine look at the clock."""

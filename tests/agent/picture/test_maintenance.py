@@ -1,6 +1,5 @@
 """Nodes in maintenance: what is written, who may, when it ends, and what it takes out of the roll-ups."""
 
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -12,7 +11,7 @@ from agent.cluster import members
 from agent.edits.writer import Expected
 from agent.picture import own_time, picture
 from agent.picture.maintenance import PREFIX, Maintenance, maintenance_value, read_maintenance
-from agent.reports.status import node_json, status_document
+from agent.reports.status import node_json
 from store.errors import PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.replica.members import MemberState, Role, member_value
@@ -38,21 +37,6 @@ def test_it_ends_by_the_clock() -> None:
     assert Maintenance("", 0.0, None).holds(1e12) and Maintenance("", 0.0, 50.0).holds(49.9) and not Maintenance("", 0.0, 50.0).holds(50.0)
 
 
-def viewer(node: Any) -> Any:
-    birth = SimpleNamespace(name=node.name, cluster_name="san")
-    logins = SimpleNamespace(fault="")
-    return SimpleNamespace(
-        birth=birth,
-        runner=node.runner,
-        picture=node.picture,
-        writer=node.writer,
-        members=node.members,
-        alarms=node.alarms,
-        logins=logins,
-        keys=SimpleNamespace(unsigned=False),
-    )
-
-
 @pytest.mark.anyio
 async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     memory_cluster: Any, eventually: Any, monkeypatch: pytest.MonkeyPatch
@@ -67,14 +51,14 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     def state() -> str:
         for node in cluster.nodes.values():
             node.tick()
-        return str(status_document(viewer(first))["luns"][0]["state"])
+        return str(first.status()["luns"][0]["state"])
 
     await eventually("the failure is seen", lambda: state() == "partial")
     version = first.picture.version
     assert await second.members.set_maintenance("n2", True, reason="new HBA", expires_seconds=60) is not None, "editors may"
     await cluster.converged()
     assert first.picture.version > version
-    document = status_document(viewer(first))
+    document = first.status()
     [lun] = document["luns"]
     assert lun["state"] == document["cluster_state"] == "healthy", "n2 does not count"
     assert lun["nodes"]["n2"]["state"] == "failed", "and is shown as ever"
@@ -87,7 +71,7 @@ async def test_a_node_in_maintenance_is_shown_and_counts_nowhere(
     monkeypatch.setattr(picture.time, "time", lambda: later)
     monkeypatch.setattr(own_time, "boottime_ms", lambda: steady)
     assert first.picture.version > version, "an unchanged tag would hide that it has ended"
-    assert state() == "partial" and node_json(viewer(first), "n2")["maintenance"] is False
+    assert state() == "partial" and node_json(first.shown(), "n2")["maintenance"] is False
 
 
 @pytest.mark.anyio

@@ -33,19 +33,7 @@ pytestmark = pytest.mark.anyio
 
 def patient(node: Any, settings: Any) -> Any:
     """A node in memory, as the doctor sees it."""
-    return SimpleNamespace(
-        birth=SimpleNamespace(name=node.name, cluster_name="san"),
-        settings=settings,
-        runner=node.runner,
-        picture=node.picture,
-        writer=node.writer,
-        members=node.members,
-        alarms=node.alarms,
-        host=SimpleNamespace(reach=Reach()),
-        skew=SimpleNamespace(known=dict),
-        keys=SimpleNamespace(unsigned=False),
-        logins=SimpleNamespace(fault=""),
-    )
+    return node.shown(settings=settings, host=SimpleNamespace(reach=Reach()), skew=SimpleNamespace(known=dict))
 
 
 @pytest.fixture

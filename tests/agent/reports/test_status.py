@@ -2,7 +2,6 @@
 
 import asyncio
 from random import Random
-from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -11,7 +10,7 @@ import pytest
 from agent.edits.writer import Expected
 from agent.picture.maintenance import maintenance_value
 from agent.picture.picture import Picture
-from agent.reports.status import node_json, status_body, status_document
+from agent.reports.status import node_json, status_body
 from gossip.events import Publish
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Reporter
@@ -20,22 +19,6 @@ from store.replica.level import LEVEL, LEVEL_KEY, level_value
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 
 pytestmark = pytest.mark.anyio
-
-
-def shown(node: Any) -> Any:
-    """A node in memory, as the status reads it."""
-    birth = SimpleNamespace(name=node.name, cluster_name="san")
-    logins = SimpleNamespace(fault="")
-    return SimpleNamespace(
-        birth=birth,
-        runner=node.runner,
-        picture=node.picture,
-        writer=node.writer,
-        members=node.members,
-        alarms=node.alarms,
-        logins=logins,
-        keys=SimpleNamespace(unsigned=False),
-    )
 
 
 def healthy() -> list[Cell]:
@@ -54,7 +37,7 @@ async def everybody(cluster: Any, eventually: Any) -> None:
     def seen() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        documents = [status_document(shown(node)) for node in cluster.nodes.values()]
+        documents = [node.status() for node in cluster.nodes.values()]
         return all(n["state"] == "online" and n["cells"] == {"healthy": 1} for d in documents for n in d["nodes"])
 
     await eventually("everybody shows everybody", seen)
@@ -65,14 +48,14 @@ async def test_a_node_that_was_set_back_below_the_clusters_level_is_named_by_all
     await everybody(cluster, eventually)
     await cluster["n1"].writer.record({LEVEL_KEY: level_value(LEVEL)})
     await cluster.converged()
-    assert status_document(shown(cluster["n1"]))["findings"] == []
+    assert cluster["n1"].status()["findings"] == []
     cells = healthy()
     cluster["n2"].runner.observe([*cells[:2], Cell(NODE_FACTS, "node", "healthy", (), {"daemon": "running", "notes": [], "level": 1})])
 
     def named() -> bool:
         for node in cluster.nodes.values():
             node.tick()
-        document = status_document(shown(cluster["n1"]))
+        document = cluster["n1"].status()
         return [(f["code"], f["nodes"]) for f in document["findings"]] == [("level-above", ["n2"])] and document[
             "cluster_state"
         ] == "degraded"
@@ -85,7 +68,7 @@ async def test_every_node_shows_the_same_cluster(memory_cluster: Any, eventually
     await everybody(cluster, eventually)
     await cluster["n1"].writer.change({f"wwid/{A}": {"alias": "vm"}}, Expected())
     await cluster.converged()
-    documents = {name: status_document(shown(node)) for name, node in cluster.nodes.items()}
+    documents = {name: node.status() for name, node in cluster.nodes.items()}
     for name, document in documents.items():
         assert document["node"] == name and [n["node"] for n in document["nodes"]] == ["n1", "n2", "n3"]
         [lun] = document["luns"]
@@ -101,14 +84,14 @@ async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any,
     await everybody(cluster, eventually)
     await cluster["n1"].writer.change({f"wwid/{A}": {"nodes": "n1,n2"}}, Expected())
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    viewer = shown(cluster["n1"])
+    viewer = cluster["n1"].shown()
 
     def lost() -> bool:
         cluster["n1"].tick()
         return bool(node_json(viewer, "n2")["state"] == "offline")
 
     await eventually("n2 is offline", lost)
-    document = status_document(viewer)
+    document = cluster["n1"].status()
     [lun] = document["luns"]
     cell = lun["nodes"]["n2"]
     assert cell["state"] == "unknown" and cell["reasons"] == ["reporter-offline"] and cell["last"] == {"state": "healthy", "reasons": []}
@@ -121,7 +104,7 @@ async def test_what_a_lost_node_said_is_kept_beside_unknown(memory_cluster: Any,
 
 async def test_a_node_that_was_never_heard(memory_cluster: Any) -> None:
     cluster = memory_cluster("n1", "n2")
-    node = node_json(shown(cluster["n1"]), "n2")
+    node = node_json(cluster["n1"].shown(), "n2")
     assert node["age_seconds"] is None and node["observed_at"] is None and node["tools_version"] is None and node["daemon"] == "unknown"
     nothing = {"desired": None, "applied": None, "at": None, "errors": [], "notes": []}
     assert node["apply"] == {"state": "unknown", **nothing} and node["last"] == {"daemon": "unknown", "apply": None}
@@ -131,8 +114,8 @@ async def test_retired_nodes_are_left_out(memory_cluster: Any, eventually: Any) 
     cluster = memory_cluster("n1", "n2", "n3")
     await everybody(cluster, eventually)
     await cluster["n1"].endings.end("n2", evict=False)
-    document = status_document(shown(cluster["n1"]))
-    assert shown(cluster["n1"]).picture.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
+    document = cluster["n1"].status()
+    assert cluster["n1"].shown().picture.node_names() == ["n1", "n3"] == [n["node"] for n in document["nodes"]]
     assert set(document["luns"][0]["nodes"]) == {"n1", "n3"}
 
 
@@ -140,7 +123,7 @@ async def test_problems_of_the_configuration_and_alarms_stand_together(memory_cl
     node = memory_cluster("n1")["n1"]
     node.alarms.raise_alarm("diverged", "differs")
     await node.runner.submit({"storage/vg": {"type": "lvm", "base": f"gone:{A}", "vgname": "v"}})
-    codes = [p["code"] for p in status_document(shown(node))["config"]["problems"]]
+    codes = [p["code"] for p in node.status()["config"]["problems"]]
     assert codes[-1] == "diverged" and "broken-base" in codes
 
 
@@ -187,13 +170,12 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
             node.picture.news(Publish(standing=frozenset({"n2"})))
         if chance.random() < 0.3:
             continue
-        body, anew = await status_body(shown(node)), shown(node)
-        anew.picture = Picture(node.engine)
-        assert body == msgspec.json.encode(status_document(anew))
+        body, anew = await status_body(node.shown()), Picture(node.engine)
+        assert body == msgspec.json.encode(node.status(picture=anew))
         keys = node.picture.row_keys()
-        assert keys == anew.picture.row_keys()
-        assert node.picture.encoded_rows(keys) == anew.picture.encoded_rows(keys)
-        assert node.picture.brief_rows(keys) == anew.picture.brief_rows(keys)
+        assert keys == anew.row_keys()
+        assert node.picture.encoded_rows(keys) == anew.encoded_rows(keys)
+        assert node.picture.brief_rows(keys) == anew.brief_rows(keys)
 
 
 async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) -> None:
@@ -201,7 +183,7 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
     await node.runner.submit({f"wwid/{wwid}": {"nodes": "n1"} for wwid in LUNS})
     applied = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"applied": node.picture.config.apply_digest})
     node.runner.observe([applied, *(Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS[1:])])
-    await status_body(shown(node))
+    await status_body(node.shown())
     await node.runner.submit({f"wwid/{LUNS[1]}": {"alias": "other"}})
     node.picture._mark()
     assert {name for _, name in node.picture._dirty} == set(LUNS[:2]), "its own, and the one that is pending instead of missing"
@@ -214,7 +196,7 @@ async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: A
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     node.picture.row_keys()
-    asked = asyncio.create_task(status_body(shown(node)))
+    asked = asyncio.create_task(status_body(node.shown()))
     await asyncio.sleep(0)
     [done] = node.picture.lun_texts
     node.runner.observe([Cell(MULTIPATH_MAP, done, "failed")])
