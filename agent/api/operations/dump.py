@@ -17,6 +17,7 @@ from agent.api.routes import Operation, Query
 from agent.edits.rollout import newest, rollout
 from agent.node import Node
 from agent.reports.doctor import diagnose
+from agent.reports.hidden_keys import without_keys
 from agent.reports.judged import judgement
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
@@ -137,7 +138,7 @@ async def get_dump(node: Node, request: Request) -> Response:
         except UnavailableError as fault:
             document[name] = None
             document.setdefault("unavailable", {})[name] = fault.message
-    return json_response(document)
+    return Response(without_keys(bytes(json_response(document).body)), media_type="application/json")
 
 
 OPERATIONS = (

@@ -40,3 +40,11 @@ def test_a_failing_database_costs_only_its_sections(api: Any, monkeypatch: pytes
     monkeypatch.setattr(History, "page", fail)
     found = api.get("/v1/dump?sections=all")
     assert found["history"] is None and found["unavailable"] == {"history": "disk I/O error"} and found["events"]
+
+
+def test_no_reservation_key_is_told_nor_a_former_one(api: Any) -> None:
+    for key in ("0xfeed1234abcd", "0xfeed1234abce:aptpl"):
+        assert api.write("PATCH", "/v1/config/defaults", {"set": {"reservation-key": key}}).status == 200
+    found = api.get("/v1/dump?sections=all")
+    assert "feed1234" not in str(found) and "reservation-key (hidden):aptpl" in found["config"]
+    assert "feed1234" in str(api.get("/v1/config"))
