@@ -28,7 +28,7 @@ groups:
           description: "Why, and what to do: pathmesh lun show {{ $labels.wwid }}"
 
       - alert: PathmeshLunLastPath
-        expr: pathmesh_lun_paths_usable == 1 and pathmesh_lun_paths_expected > 1 and pathmesh_lun_status == 1
+        expr: pathmesh_lun_paths_usable == 1 and (pathmesh_lun_paths_expected > 1 or pathmesh_lun_paths_failed > 0) and pathmesh_lun_status == 1
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -204,3 +204,11 @@ def test_promtool_takes_the_rules() -> None:
 
 def test_what_is_shipped_names_only_metrics_that_there_are() -> None:
     assert set(re.findall(r"pathmesh_(\w+)", RULES.read_text() + DASHBOARD.read_text())) <= METRICS.keys()
+
+
+def test_a_last_path_is_told_before_the_expected_ones_are_learned(tmp_path: Path) -> None:
+    series = [{"series": f'pathmesh_lun_{name}{{wwid="a"}}', "values": "1x9"} for name in ("status", "paths_usable", "paths_failed")]
+    fires = {"expr": 'count(ALERTS{alertname="PathmeshLunLastPath"})', "eval_time": "6m", "exp_samples": [{"labels": "{}", "value": 1}]}
+    case = {"interval": "1m", "input_series": series, "promql_expr_test": [fires]}
+    (tmp_path / "case.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": [case]}))
+    promtool("test", "rules", str(tmp_path / "case.yml"))
