@@ -1,0 +1,49 @@
+"""Build the packages for Debian 12 and 13 into dist/, beside the wheel that they are made of and the lock; former ones go."""
+
+import argparse
+import os
+import shutil
+import signal
+import sys
+import tempfile
+from pathlib import Path
+
+from scripts.cluster.nodes import NotReached
+from scripts.debian import build, check
+from scripts.debian.libraries import LOCK
+from scripts.hostlab.cache import TREE, need
+from scripts.hostlab.errors import LabError
+
+
+def main() -> None:
+    """Run `scripts/package`."""
+    parser = argparse.ArgumentParser(prog="scripts/package", description=__doc__)
+    parser.add_argument("--check", action="store_true", help="then install, run, upgrade and purge them in bare roots; needs root")
+    arguments = parser.parse_args()
+    if arguments.check and os.geteuid() != 0:
+        raise LabError("--check needs root", "it makes root file systems and starts them; building alone needs none")
+    need(["dpkg-deb"], "building the packages")
+    os.umask(0o022)
+    out = TREE / "dist"
+    out.mkdir(exist_ok=True)
+    for former in (*out.glob("pathmesh_*.deb"), *out.glob("pathmesh-*.whl")):
+        former.unlink()
+    with tempfile.TemporaryDirectory(prefix="pathmesh-package-") as work:
+        wheel = build.wheel(out)
+        print(wheel, shutil.copy(LOCK, out), sep="\n", flush=True)
+        packages = {}
+        for release in build.RELEASES:
+            packages[release] = build.package(wheel, release, Path(work) / release.name, out)
+            print(packages[release], flush=True)
+        if arguments.check:
+            check.check(packages, Path(work) / "check")
+
+
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        main()
+    except (LabError, NotReached) as fault:
+        sys.exit(f"scripts/package: {fault}")
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,144 @@
+"""From the wheel to a Debian package. It needs no root, and the machine need not be of the package's release."""
+
+import email.utils
+import gzip
+import hashlib
+import os
+import re
+import shutil
+import sys
+import time
+import zipfile
+from dataclasses import dataclass
+from importlib.metadata import distributions
+from pathlib import Path
+from string import Template
+
+from scripts.cluster.nodes import PATHMESH
+from scripts.debian import libraries, manual
+from scripts.hostlab.cache import TREE, run
+from scripts.reference import settings
+
+FILES = TREE / "packaging/debian"
+CONFFILE = "etc/pathmesh/pathmesh.toml"
+DOCS = "usr/share/doc/pathmesh"
+OVERRIDES = "usr/share/lintian/overrides/pathmesh"
+
+
+@dataclass(frozen=True)
+class Release:
+    """A release of Debian; `bundled` if its package brings its own libraries."""
+
+    name: str
+    number: int
+    bundled: bool
+
+
+BOOKWORM, TRIXIE = RELEASES = (Release("bookworm", 12, bundled=True), Release("trixie", 13, bundled=False))
+
+
+def wheel(out: Path) -> Path:
+    """Build the wheel of this tree into `out`."""
+    program = "import sys, hatchling.build; print(hatchling.build.build_wheel(sys.argv[1]))"
+    return out / run(sys.executable, "-c", program, out, cwd=TREE).splitlines()[-1]
+
+
+def debian_version(version: str, release: Release) -> str:
+    """A version that dpkg orders as pip orders the wheel's (PEP 440); of one wheel, the later release's package is the newer."""
+    public, plus, local = version.partition("+")
+    public = re.sub(r"(?<=\d)(a|b|rc)", r"~\1", public).replace(".dev", "~~dev").replace(".post", "+post")
+    return f"{public}{plus}{local}-1~deb{release.number}"
+
+
+def unit() -> str:
+    """The unit of an installation by pip, for the package's program."""
+    text = (TREE / "packaging/pathmesh.service").read_text()
+    return text.replace("=/opt/pathmesh/bin/", "=/usr/bin/").replace("\nDocumentation=", "\nDocumentation=man:pathmesh(1) ")
+
+
+def package(wheel: Path, release: Release, work: Path, out: Path) -> Path:
+    """Build the package of one release into `out`, by way of the new directory `work`."""
+    tree = work / "tree"
+    private = tree / "usr/lib/pathmesh"
+    with zipfile.ZipFile(wheel) as archive:
+        archive.extractall(private)
+    (project,) = distributions(path=[str(private)])
+    version, moment = debian_version(project.version, release), _moment()
+    files = _program_files() | _documents(version, release, moment)
+    if release.bundled:
+        brought = libraries.bundle(project, private, work / "libraries")
+        files[f"{DOCS}/copyright"] += "\nThese libraries are brought along. The authors and the licence of each are in\n"
+        files[f"{DOCS}/copyright"] += "/usr/lib/pathmesh/*.dist-info.\n\n" + "".join(f"  {each}\n" for each in brought)
+        files[OVERRIDES] += (FILES / "bundled.lintian-overrides").read_text()
+        architecture, depends = run("dpkg", "--print-architecture").strip(), list(libraries.BUNDLED_DEPENDS)
+    else:
+        architecture, depends = "all", libraries.of_debian(project)
+    for name, text in files.items():
+        _write(tree / name, text)
+    _copy_manual(tree / DOCS)
+    _control(tree, version=version, architecture=architecture, depends=", ".join(depends), release=str(release.number))
+    made = out / f"pathmesh_{version}_{architecture}.deb"
+    run("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, made, env={"SOURCE_DATE_EPOCH": str(moment)})
+    return made
+
+
+def _program_files() -> dict[str, str]:
+    return {
+        "usr/bin/pathmesh": (FILES / "pathmesh").read_text(),
+        "usr/lib/systemd/system/pathmesh.service": unit(),
+        CONFFILE: settings.example(),
+        "usr/share/bash-completion/completions/pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "bash_source"}),
+        "usr/share/zsh/vendor-completions/_pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "zsh_source"}),
+        # Made on the host, so that it fits the version of click that answers there.
+        "usr/share/fish/vendor_completions.d/pathmesh.fish": "_PATHMESH_COMPLETE=fish_source pathmesh | source\n",
+    }
+
+
+def _documents(version: str, release: Release, moment: int) -> dict[str, str]:
+    pages = manual.pages(version.partition("+")[0], time.strftime("%Y-%m-%d", time.gmtime(moment)))
+    return {f"usr/share/man/man{name[-1]}/{name}.gz": text for name, text in pages.items()} | {
+        f"{DOCS}/copyright": (FILES / "copyright").read_text(),
+        OVERRIDES: (FILES / "lintian-overrides").read_text(),
+        f"{DOCS}/changelog.Debian.gz": f"pathmesh ({version}) {release.name}; urgency=medium\n\n"
+        f"  * Built for Debian {release.number}. The changes are in the history of the repository.\n\n"
+        f" -- {_maintainer()}  {email.utils.formatdate(moment)}\n",
+    }
+
+
+def _copy_manual(target: Path) -> None:
+    """As it lies in the tree, so that its links hold."""
+    for pattern in ("*.md", "docs/**/*", "packaging/README.md", "packaging/pathmesh.*", "packaging/monitoring/*"):
+        for path in filter(Path.is_file, TREE.glob(pattern)):
+            copy = target / path.relative_to(TREE)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, copy)
+
+
+def _control(tree: Path, **fields: str) -> None:
+    files = sorted(filter(Path.is_file, (tree / "usr").rglob("*")))
+    size = sum(path.stat().st_size // 1024 + 1 for path in files)
+    sums = (f"{hashlib.md5(path.read_bytes(), usedforsecurity=False).hexdigest()}  {path.relative_to(tree)}\n" for path in files)
+    _write(tree / "DEBIAN/control", Template((FILES / "control").read_text()).substitute(fields, size=size, maintainer=_maintainer()))
+    _write(tree / "DEBIAN/md5sums", "".join(sums))
+    _write(tree / "DEBIAN/conffiles", f"/{CONFFILE}\n")
+    for script in ("preinst", "postinst", "prerm", "postrm"):
+        _write(tree / "DEBIAN" / script, (FILES / script).read_text())
+
+
+def _write(path: Path, text: str) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(gzip.compress(text.encode(), mtime=0) if path.suffix == ".gz" else text.encode())
+    path.chmod(0o755 if text.startswith("#!") else 0o644)
+
+
+def _maintainer() -> str:
+    """Who builds may say so, as with Debian's tools. The field needs an address; the default is one that cannot exist (RFC 2606)."""
+    name, address = email.utils.parseaddr(os.environ.get("DEBEMAIL", ""))
+    return f"{os.environ.get('DEBFULLNAME') or name or 'Pathmesh project'} <{address or 'noreply@pathmesh.invalid'}>"
+
+
+def _moment() -> int:
+    """The time of all files: that of the commit, so that it gives the same package again."""
+    if given := os.environ.get("SOURCE_DATE_EPOCH"):
+        return int(given)
+    return int(run("git", "log", "-1", "--format=%ct", cwd=TREE) if (TREE / ".git").exists() else time.time())

@@ -1,0 +1,170 @@
+"""The life of the packages on a host, from installing to purging, in a bare root of each release."""
+
+import contextlib
+import re
+import shutil
+import time
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from pathlib import Path
+
+from scripts.cluster.nodes import NotReached
+from scripts.debian.build import BOOKWORM, CONFFILE, DOCS, RELEASES, TRIXIE, Release
+from scripts.debian.cluster import PEERS, Cluster
+from scripts.debian.root import Root, booted, bootstrap
+from scripts.hostlab.cache import TREE, need, run
+from scripts.hostlab.errors import LabError
+from scripts.hostlab.packages import Archive
+
+
+def check(packages: Mapping[Release, Path], work: Path) -> None:
+    """Try both packages side by side, below the new directory `work`. Raises LabError or NotReached at the first thing that is wrong."""
+    need(["perl", "unshare", "nsenter", "mount"], "checking the packages")
+    Archive(work / "archive").unpack(["mmdebstrap"], work / "tools")
+    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as running:  # the roots end first, and so the threads
+        list(pool.map(lambda each: bootstrap(each.name, work / "tools/usr/bin/mmdebstrap", work / each.name), RELEASES))
+        trials = []
+        for release in RELEASES:
+            for of, package in packages.items():
+                shutil.copy(package, work / release.name / f"srv/{of.name}.deb")
+            _older(packages[release], work / f"older-{release.name}", work / release.name / "srv/older.deb")
+            trials.append(Trial(running.enter_context(booted(work / release.name)), release))
+        for done in as_completed(pool.submit(trial.run) for trial in trials):
+            done.result()
+
+
+def _older(package: Path, tree: Path, made: Path) -> None:
+    """The same program under a lower version, with another conffile and a module that has gone since."""
+    run("dpkg-deb", "--raw-extract", package, tree)
+    control = tree / "DEBIAN/control"
+    control.write_text(re.sub(r"(?m)^Version: .*", r"\g<0>~older", control.read_text()))
+    (tree / CONFFILE).write_text((tree / CONFFILE).read_text() + "# older\n")
+    (tree / "usr/lib/pathmesh/gone").mkdir()
+    (tree / "usr/lib/pathmesh/gone/__init__.py").touch()
+    run("dpkg-deb", "-Znone", "--build", tree, made)
+
+
+class Trial:
+    """The steps in one root; each goes on from where the one before ended."""
+
+    def __init__(self, root: Root, release: Release) -> None:
+        self._root, self._sh, self._release = root, root.sh, release
+        self._cluster = Cluster(root)
+        self._installing = f"dpkg --force-confold --install /srv/{release.name}.deb"
+
+    def run(self) -> None:
+        """Take all steps, and tell of each."""
+        steps = [self._install, self._cluster_of_three, self._groups_and_completion, self._upgrade, self._remove_and_install_again]
+        if self._release == BOOKWORM:
+            steps += [self._upgrade_to_debian_13, self._purge]
+        else:
+            steps += [self._stopped_stays_stopped, self._come_over_from_opt, self._purge, self._lintian]
+        for step in steps:
+            began, title = time.monotonic(), f"Debian {self._release.number}:{step.__name__.replace('_', ' ')}"
+            try:
+                step()
+            except (LabError, NotReached) as fault:
+                raise LabError(f"{title}: {fault}\n{self._sh('journalctl --no-pager --lines=30')}") from fault
+            print(f"ok  {title} ({time.monotonic() - began:.0f} s)", flush=True)
+
+    def _install(self) -> None:
+        self._root.apt("install /srv/older.deb")
+        self._sh("pathmesh settings check; systemd-analyze verify --man=no pathmesh.service")
+        self._sh("mkdir /srv/stranger; cd /srv/stranger; echo 1/0 > tomllib.py; PYTHONPATH=. pathmesh settings check")
+        self._sh("pathmesh --version | grep '^pathmesh [0-9]'; test -s /usr/share/man/man1/pathmesh-lun.1.gz")
+        _expect("the unit", self._property("UnitFileState"), "disabled")
+
+    def _cluster_of_three(self) -> None:
+        self._cluster.found()
+        _expect("the maps", self._cluster.map_names(), {"vm-a", "vm-b"})
+        self._sh("pathmesh status; pathmesh dump; pathmesh metrics; pathmesh backup /srv/backup")
+
+    def _groups_and_completion(self) -> None:
+        self._sh("useradd -G pathmesh reader; useradd -G pathmesh,pathmesh-admin writer; runuser -u reader pathmesh status")
+        self._sh("! runuser -u reader pathmesh lun set vm-b no-path-retry=5")
+        self._sh("runuser -u writer pathmesh lun set vm-b no-path-retry=5")
+        for words, wanted in (("sto", "storage"), ("lun set vm", "vm-a vm-b"), ("lun add --ali", "--alias")):
+            offered = self._sh(
+                f". /usr/share/bash-completion/completions/pathmesh; COMP_WORDS=(pathmesh {words}); COMP_CWORD={len(words.split())}; "
+                '_pathmesh_completion pathmesh; echo "${COMPREPLY[@]}"'
+            )
+            _expect(f"the completion of '{words}'", offered, wanted)
+        self._cluster.settle()
+
+    def _upgrade(self) -> None:
+        with self._restarts_with_all_kept():
+            self._sh(self._installing)
+        self._sh("test ! -e /usr/lib/pathmesh/gone")
+
+    def _remove_and_install_again(self) -> None:
+        with self._restarts_with_all_kept():
+            self._sh("dpkg --remove pathmesh")
+            _expect("the agent", self._property("ActiveState"), "inactive")
+            self._sh("test ! -e /usr/lib/pathmesh")
+            self._sh(self._installing)
+
+    def _stopped_stays_stopped(self) -> None:
+        self._sh(f"systemctl stop pathmesh; {self._installing}")
+        _expect("the agent", self._property("ActiveState"), "inactive")
+        self._sh("systemctl start pathmesh")
+
+    def _upgrade_to_debian_13(self) -> None:
+        with self._restarts_with_all_kept():
+            self._root.use_sources(TRIXIE.name)
+            self._root.apt(f"full-upgrade /srv/{TRIXIE.name}.deb")
+            self._sh(f"systemctl restart {PEERS}")
+        self._sh(
+            f"grep ^13 /etc/debian_version; test ! -e /usr/lib/pathmesh/zmq; grep dist-packages/zmq /proc/{self._property('MainPID')}/maps"
+        )
+
+    def _come_over_from_opt(self) -> None:
+        """A copy of the program stands for what pip installs; unit and link are those of that way."""
+        self._sh(f"""
+            mkdir -p /opt/pathmesh/bin; cp -a /usr/lib/pathmesh /opt/pathmesh/lib; cp /usr/bin/pathmesh /opt/pathmesh/bin
+            sed -i s,/usr/lib/pathmesh,/opt/pathmesh/lib, /opt/pathmesh/bin/pathmesh; ln -s /opt/pathmesh/bin/pathmesh /usr/local/bin
+            cp /{DOCS}/packaging/pathmesh.service /etc/systemd/system; systemctl reenable pathmesh; systemctl restart pathmesh
+        """)
+        with self._restarts_with_all_kept():
+            running = self._property("MainPID")
+            self._sh(f"cp /{CONFFILE} /srv; dpkg --purge pathmesh; cp /srv/pathmesh.toml /{CONFFILE}")
+            said = self._sh(self._installing).partition("To go over to the package")[2]
+            _expect("the agent from /opt", self._property("MainPID"), running)
+            commands = "\n".join(re.findall(r"(?m)^    (\S.*)", said))
+            _expect("the manual has the same commands", commands in (TREE / "packaging/README.md").read_text(), True)
+            self._sh(f"{commands}\nrm -r /opt/pathmesh; test -e /etc/systemd/system/multi-user.target.wants/pathmesh.service")
+        self._sh(f"grep -a /usr/bin/pathmesh /proc/{self._property('MainPID')}/cmdline")
+
+    def _purge(self) -> None:
+        self._sh(f"systemctl stop {PEERS}; echo '/dev/mapper/vm-b /mnt ext4 noauto 0 0' >> /etc/fstab")
+        before = self._multipath_files()
+        self._sh("dpkg --purge pathmesh")
+        _expect("/etc/multipath", self._multipath_files(), before)
+        _expect("the maps", self._cluster.map_names(), {"vm-a", "vm-b"})
+        _expect("what is left", self._sh("find /etc /usr /var -name '*pathmesh*' ! -path '/etc/multipath/*' ! -path '/etc/may-run/*'"), "")
+
+    def _lintian(self) -> None:
+        self._root.apt("install lintian")
+        if said := self._sh(f"runuser -u reader -- lintian --fail-on error /srv/{BOOKWORM.name}.deb /srv/{TRIXIE.name}.deb"):
+            print(said)
+
+    @contextlib.contextmanager
+    def _restarts_with_all_kept(self) -> Iterator[None]:
+        state, files, life = self._cluster.state(), self._multipath_files(), self._property("InvocationID")
+        yield
+        _expect("the agent", self._property("ActiveState"), "active")
+        _expect("the agent was started anew", self._property("InvocationID") != life, True)
+        self._cluster.settle()
+        _expect("the state", self._cluster.state(), state)
+        _expect("/etc/multipath", self._multipath_files(), files)
+        self._cluster.change()
+
+    def _multipath_files(self) -> str:
+        return self._sh(r"find /etc/multipath -type f -printf '%p %i %m %T@\n' -exec sha256sum {} + | sort")
+
+    def _property(self, name: str) -> str:
+        return self._sh(f"systemctl show --value --property={name} pathmesh")
+
+
+def _expect(what: str, found: object, wanted: object) -> None:
+    if found != wanted:
+        raise LabError(f"{what}: {found!r}, but should be {wanted!r}")

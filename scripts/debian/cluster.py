@@ -1,0 +1,94 @@
+"""Three nodes on simulated hosts in one root. n1 is the host as the package makes it: its unit, its conffile, its directories."""
+
+import json
+from typing import Any
+
+from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.sample import LUN_A, LUN_B, write_luns
+from scripts.debian.build import CONFFILE
+from scripts.debian.root import Root
+
+PEERS = "peer@n2 peer@n3"
+_PEER = "[Service]\nType=notify\nExecStart=/usr/bin/pathmesh --config /srv/%i/pathmesh.toml agent\n"
+_HOST = """\
+[Service]
+ExecStart=/usr/bin/pathmesh simulate-host --socket /srv/%i/multipathd.sock --etc-dir /srv/%i/etc --luns /srv/%i/luns.toml \
+--program /srv/%i/multipathd
+"""
+_FIRST = """\
+[gossip]
+listen = "tcp://127.0.0.1:7946"
+join_listen = "tcp://127.0.0.1:7947"
+[multipath]
+socket = "/srv/n1/multipathd.sock"
+program = "/srv/n1/multipathd"
+udev = "off"
+storage_tools = "off"
+debounce_ms = 200
+"""
+
+
+class Cluster:
+    """The three, run by the installed program."""
+
+    def __init__(self, root: Root) -> None:
+        self._root = root
+        self._nodes = [Node(f"n{n}", root.path / f"srv/n{n}", (8000 + n, 8000 + n, 9000 + n)) for n in (1, 2, 3)]
+        self._retries = 10
+
+    def found(self) -> None:
+        """Set it up as the manual says, with the LUNs `vm-a` and `vm-b`."""
+        self._prepare()
+        sh = self._root.sh
+        sh("systemctl daemon-reload; systemctl start simulated-host@n{1,2,3}")
+        sh("pathmesh init --name n1 --cluster san --start")
+        for name in ("n2", "n3"):
+            sh(f"pathmesh token create --role admin | pathmesh --config /srv/{name}/pathmesh.toml join -")
+        sh(f"systemctl start {PEERS}; pathmesh lun add {LUN_A} --alias vm-a; pathmesh lun add {LUN_B} --alias vm-b")
+        self.change()
+
+    def change(self) -> None:
+        """Write a change on n1, and wait until the hosts of all three have it."""
+        self._retries += 1
+        self._root.sh(f"pathmesh lun set vm-a no-path-retry={self._retries}")
+        for node in self._nodes:
+            wait_for(
+                f"the host of {node.name} has the change",
+                lambda node=node: (
+                    f"no_path_retry {self._retries}\n" in node.ask_host("show config").replace('"', "").split("multipaths {")[1]
+                ),
+                60,
+                0.3,
+            )
+        self.settle()
+
+    def settle(self) -> None:
+        """Wait until all three have applied all."""
+        self._root.sh("timeout 90 pathmesh config rollout --wait")
+
+    def state(self) -> tuple[Any, ...]:
+        """What n1 must not lose: members, configuration, keys and settings."""
+        members = json.loads(self._root.sh("pathmesh member ls --json"))["members"]
+        rest = self._root.sh(f"pathmesh config export; sha256sum /etc/pathmesh/keys/* /{CONFFILE}")
+        return sorted((each["name"], each["actor"], each["role"]) for each in members), rest
+
+    def map_names(self) -> set[str]:
+        """What the maps of n1 are called after its multipathd has read its files anew."""
+        self._nodes[0].ask_host("reconfigure")
+        return set(self._nodes[0].ask_host('show maps raw format "%n"').split())
+
+    def _prepare(self) -> None:
+        path = self._root.path
+        for node in self._nodes:
+            node.directory.mkdir()
+            write_luns(node)
+        for node in self._nodes[1:]:
+            node.prepare()
+            settings = node.directory / "pathmesh.toml"
+            settings.write_text(settings.read_text().replace(str(path), ""))
+        (path / CONFFILE).write_text(_FIRST)
+        units = path / "etc/systemd/system"
+        (units / "peer@.service").write_text(_PEER)
+        (units / "simulated-host@.service").write_text(_HOST)
+        (units / "simulated-host@n1.service").write_text(_HOST.replace("/srv/%i/etc", "/etc/multipath"))
+        (path / "etc/multipath").mkdir(exist_ok=True)

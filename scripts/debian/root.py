@@ -1,0 +1,108 @@
+"""A bare Debian root with its systemd running, in namespaces of its own: no disks, no network but its loopback."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from scripts.cluster.nodes import wait_for
+from scripts.hostlab.cache import run
+from scripts.hostlab.errors import LabError
+from scripts.hostlab.packages import network_options, sources_of
+
+_ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
+_MAY_RUN = ("systemd-journald", "pathmesh", "peer", "simulated-host")
+"""All other units are skipped: the real multipathd and udev are installed, and have no business with this machine's kernel."""
+
+
+@dataclass(frozen=True)
+class Root:
+    """Its directory on this machine, and its systemd."""
+
+    path: Path
+    pid: int
+
+    def sh(self, script: str, *, online: bool = False) -> str:
+        """All that a script of bash says in it; LabError if it fails. `online` gives it the machine's network, for downloads."""
+        enter = ["nsenter", f"--target={self.pid}", "--mount", "--pid", "--uts", "--ipc", *([] if online else ["--net"])]
+        proxies = {name: value for name, value in os.environ.items() if online and name.lower().endswith("_proxy")}
+        done = subprocess.run(
+            [*enter, "timeout", "900", "bash", "-euo", "pipefail", "-c", script], env=_ENVIRONMENT | proxies, stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", check=False,
+        )  # fmt: skip
+        if done.returncode:
+            raise LabError(f"{self.path.name}: {script}: exit {done.returncode}\n{done.stdout[-6000:]}")
+        return done.stdout.strip()
+
+    def apt(self, arguments: str) -> str:
+        """Run apt-get, for an admin who keeps the files that they changed."""
+        command = f"apt-get -qy --no-install-recommends -oDpkg::Use-Pty=0 -oDpkg::Options::=--force-confold {arguments}"
+        self.sh(f"{command} --download-only", online=True)
+        return self.sh(command)
+
+    def use_sources(self, release: str) -> None:
+        """Take packages from this release from now on."""
+        self.sh("rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*")
+        with tempfile.TemporaryDirectory() as directory:
+            for path in sources_of(release, Path(directory)):
+                shutil.copy(path, self.path / "etc/apt/sources.list.d")
+        self.sh("apt-get -q --error-on=any update", online=True)
+
+
+def bootstrap(release: str, mmdebstrap: Path, path: Path) -> None:
+    """Make the root at `path`: what is essential, apt and systemd."""
+    with tempfile.TemporaryDirectory() as directory:
+        run(
+            "unshare", "--mount", "perl", mmdebstrap, "--quiet", "--mode=root", "--variant=apt", "--format=directory", "--include=systemd",
+            "--dpkgopt=force-unsafe-io", "--skip=cleanup/apt/lists", '--aptopt=Acquire::Languages "none"',
+            *(f"--aptopt={line.rstrip(';')}" for line in network_options()), release, path, *sources_of(release, Path(directory)),
+        )  # fmt: skip
+    shutil.copy("/etc/hosts", path / "etc/hosts")
+    for kind in ("service", "socket", "mount", "automount", "swap", "timer", "path"):
+        (path / f"etc/systemd/system/{kind}.d").mkdir()
+        (path / f"etc/systemd/system/{kind}.d/may-run.conf").write_text("[Unit]\nConditionPathExists=/etc/may-run/%p\n")
+    for name in _MAY_RUN:
+        (path / "etc/may-run" / name).mkdir(parents=True)
+
+
+@contextlib.contextmanager
+def booted(path: Path) -> Iterator[Root]:
+    """The root, running. Afterwards nothing is left of it but its directory."""
+    unshare = ["unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--kill-child", Path(__file__).with_name("boot"), path]
+    with _control_group() as group:
+        command = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec setpriv --pdeathsig=KILL "$@"', group, *unshare]
+        with subprocess.Popen(command, env=_ENVIRONMENT, stdin=subprocess.DEVNULL, start_new_session=True) as process:
+
+            def systemd() -> int | None:
+                if process.poll() is not None:
+                    raise LabError(f"{path.name}: its systemd ended with {process.returncode}", "the machine must allow new namespaces")
+                pids = (int(pid) for pid in (group / "init.scope/cgroup.procs").read_text().split())
+                return next((pid for pid in pids if Path(f"/proc/{pid}/comm").read_text() == "systemd\n"), None)
+
+            try:
+                root = Root(path, wait_for(f"{path.name} has its systemd", systemd, 60))
+                wait_for(f"{path.name} is up", lambda: root.sh("systemctl is-active basic.target || true") == "active", 60, 0.2)
+                yield root
+            finally:
+                process.kill()
+
+
+@contextlib.contextmanager
+def _control_group() -> Iterator[Path]:
+    """A new group below that of this process, for a systemd to have as its own."""
+    mounts = [words[1] for words in map(str.split, Path("/proc/mounts").read_text().splitlines()) if words[2] == "cgroup2"]
+    if not mounts or not os.access(mounts[0], os.W_OK):
+        raise LabError("no writable cgroup2 file system is mounted", "the systemd of each root needs one; run this on a (virtual) machine")
+    own = next(line[3:] for line in Path("/proc/self/cgroup").read_text().splitlines() if line.startswith("0::"))
+    group = Path(tempfile.mkdtemp(prefix="pathmesh-package-", dir=mounts[0] + own))
+    group.chmod(0o755)
+    try:
+        yield group
+    finally:
+        wait_for("the root's processes have ended", lambda: "populated 0" in (group / "cgroup.events").read_text(), 60)
+        for directory, _, _ in os.walk(group, topdown=False):
+            Path(directory).rmdir()
