@@ -14,7 +14,7 @@ from apply.cells.multipath_map import MapDetail
 from store.codes.entry import Severity
 from store.codes.finding import About, Finding, finding
 from store.codes.host import ALERT_FAILED
-from store.codes.maps import FLAPPING
+from store.codes.maps import FLAPPING, RECOVERING
 from store.codes.table import TABLE
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, Reporter, RollUp, Row, ShownCell
@@ -65,7 +65,10 @@ class Survey:
         known = self._read.get((row.kind, row.id))
         if known is None or known[0] is not row:
             cells = row.nodes if row.kind == MULTIPATH_MAP else {}
-            found = [Trouble(each, _paths(cells.get("".join(each.nodes)))) for each in _by_node(row.findings)]
+            # A cell that recovers has the reasons of before beside the paths of now: that would read as another fault.
+            recovering = {name for name, shown in cells.items() if RECOVERING in shown.reasons}
+            held = {each.finding.nodes: each.paths for each in (known[1] if known else ()) if each.node in recovering}
+            found = [Trouble(each, held.get(each.nodes) or _paths(cells.get("".join(each.nodes)))) for each in _by_node(row.findings)]
             known = self._read[row.kind, row.id] = (row, found)
         return known[1]
 
