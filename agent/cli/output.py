@@ -136,7 +136,8 @@ def severity(state: Any, order: Sequence[str]) -> int:
 def counts_text(counts: Mapping[str, Any], order: Sequence[str]) -> str:
     """`1 degraded, 3 healthy`: worst first, without zeros."""
     named = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity(item[0], order))
-    return Worded(", ".join(f"{n} {state}" for state, n in named) or MISSING, ",".join(f"{state}={n}" for state, n in named))
+    said = ", ".join(f"{n} {'down on some nodes' if state == 'partial' else state}" for state, n in named)
+    return Worded(said or MISSING, ",".join(f"{state}={n}" for state, n in named))
 
 
 def more_nodes(count: int, in_trouble: int) -> str:

@@ -16,7 +16,7 @@ def check_replaced(document: Document, present: Document) -> None:
     """Raise NoSection if a document without a section is to replace one that has some."""
     if not document and config_keys(present):
         raise NoSection(
-            "there is no section in it: the whole configuration would go",
+            "there is no entry in it: the whole configuration would go",
             "if that is meant, say it: `pathmesh config apply /dev/null`",
         )
 

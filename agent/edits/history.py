@@ -50,7 +50,7 @@ class ChangedSince(ConflictError):
         super().__init__(
             f"{key} was changed again by edit {short(edit)} ({by}): nothing was written",
             code="changed-since",
-            hint=f"look at `pathmesh config history {key}`; revert that edit first, or change the section yourself",
+            hint=f"look at `pathmesh config history {key}`; revert that edit first, or change the entry yourself",
         )
         self.key, self.edit = key, str(edit)
 
@@ -257,7 +257,7 @@ class History:
         hint = lun_names(self._picture).hint(text)
         if not hint.startswith("did you mean"):
             hint += "; name what was removed by its key: wwid/…, storage/…, defaults, overrides"
-        return UsageError(f"{text[:80]!r}: there is no such section, LUN or alias", code="not-found", hint=hint)
+        return UsageError(f"{text[:80]!r}: there is no such entry, LUN or alias", code="not-found", hint=hint)
 
     # -- undoing ------------------------------------------------------------------------------------------------------
 
@@ -311,7 +311,7 @@ def _gone(edit: Edit, key: str) -> UsageError:
     return UsageError(
         f"edit {short(edit.dot)}: what {key} was before it is no longer known here",
         code="history-gone",
-        hint="a node that has been in the cluster for longer may still know it; or set the section yourself",
+        hint="a node that has been in the cluster for longer may still know it; or set the entry yourself",
     )
 
 

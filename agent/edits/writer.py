@@ -64,7 +64,7 @@ class ConflictOpen(ConflictError):
 
     def __init__(self, key: str) -> None:
         super().__init__(
-            f"{key} has concurrent values: nothing was written",
+            f"{key} was changed on both sides: nothing was written",
             code="conflict-open",
             hint=f"look at `pathmesh conflicts`, then `pathmesh resolve {key} --take N`",
         )

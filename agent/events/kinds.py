@@ -129,17 +129,17 @@ KINDS: Mapping[str, EventKind] = {
     ),
     "conflict-opened": EventKind(
         CONFIGURATION,
-        "a section has concurrent values: `key`, `edits`, `applied` (the one that all nodes apply meanwhile)",
+        "an entry was changed on both sides: `key`, `edits`, `applied` (the one that all nodes apply meanwhile)",
         "conflict",
         "Konflikt",
-        (Said("{key} has concurrent values"), Said("{key} hat gleichzeitige Werte")),
+        (Said("{key} was changed on both sides"), Said("{key} wurde auf beiden Seiten geändert")),
     ),
     "conflict-changed": EventKind(
         CONFIGURATION,
-        "of the concurrent values of a section another one is applied, as after the cluster's level was raised: `key`, `applied`",
+        "of an entry changed on both sides another value is applied, as after the cluster's level was raised: `key`, `applied`",
         "conflict, another value",
         "Konflikt, anderer Wert",
-        (Said("Of the concurrent values of {key} another one is applied"), Said("Von den gleichzeitigen Werten gilt ein anderer: {key}")),
+        (Said("Another side's value of {key} is applied"), Said("Es gilt der Wert einer anderen Seite: {key}")),
     ),
     "conflict-resolved": EventKind(
         CONFIGURATION,

@@ -108,8 +108,8 @@ def _configuration(evidence: Evidence) -> Iterator[Finding]:
         yield Finding(Code(problem.code), problem.severity, problem.message, problem.hint, about, (name,) if name else ())
     if evidence.conflicts:
         count = len(evidence.conflicts)
-        what = "section has" if count == 1 else "sections have"
-        message = f"{count} {what} concurrent values: {listed(sorted(evidence.conflicts), 5)}"
+        what = "entry was" if count == 1 else "entries were"
+        message = f"{count} {what} changed on both sides: {listed(sorted(evidence.conflicts), 5)}"
         yield finding(CONFLICTS, message, about=About.CLUSTER)
 
 

@@ -54,7 +54,7 @@ METRICS = {
     "cluster_luns": "LUNs of the cluster, by state.",
     "cluster_nodes": "Members that are not in maintenance.",
     "cluster_nodes_silent": "Those of them of which this node has no fresh report.",
-    "cluster_conflicts": "Sections of the configuration with concurrent values.",
+    "cluster_conflicts": "Entries of the configuration that were changed on both sides.",
     "cluster_findings": "Findings on the configuration.",
 }
 """All gauges, by their names behind `pathmesh_`."""

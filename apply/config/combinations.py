@@ -43,13 +43,13 @@ def _prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
     prio = options.get("prio")
     if prio is None and "prio-args" in options:
         yield Problem(
-            "prio-args", key, "prio-args is set without a prio in the same section, which it would be for", "prio-args", "set prio as well"
+            "prio-args", key, "prio-args is set without a prio in the same entry, which it would be for", "prio-args", "set prio as well"
         )
     if prio in PRIO_NEEDS_ARGS and "prio-args" not in options:
         yield Problem(
             "prio-args",
             key,
-            f"prio {prio} is set without prio-args in the same section, and does not work without",
+            f"prio {prio} is set without prio-args in the same entry, and does not work without",
             "prio",
             "set prio-args as well",
         )

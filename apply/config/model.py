@@ -162,7 +162,7 @@ def _scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
     if key.startswith(STORAGE_PREFIX):
         return _storage_scope(key, options, problems)
     if key != OVERRIDES:
-        problems.append(Problem("unknown-section", key, f"this version knows no section {key!r}", severity=Severity.WARNING))
+        problems.append(Problem("unknown-section", key, f"this version knows no entry {key!r}", severity=Severity.WARNING))
     return None
 
 
@@ -175,7 +175,7 @@ def _storage_scope(key: str, options: Options, problems: list[Problem]) -> Scope
         return None
     scope = storage_scope(kind)
     if scope is None:
-        known = f"types are {', '.join(STORAGE_TYPES)}; a stored section that a newer version wrote is kept as it is"
+        known = f"types are {', '.join(STORAGE_TYPES)}; a stored entry that a newer version wrote is kept as it is"
         message = f"this version knows no storage type {kind!r}"
         problems.append(Problem("unknown-storage-type", key, message, "type", known, Severity.WARNING))
     return scope

@@ -60,7 +60,7 @@ def _winners(statements: Sequence[Statement], model: Model) -> Iterator[Problem]
         for setting in device.children:
             mine = model.defaults.get(setting.keyword)
             if mine is not None and setting.value not in (None, mine):
-                message = f"{setting.keyword} {setting.value!r} goes before {mine!r} in the defaults section of the configuration"
+                message = f"{setting.keyword} {setting.value!r} goes before {mine!r} in the defaults entry of the configuration"
                 yield _winner(setting, f"{message}, which is only a default then: for other arrays, too")
     for section in statements:
         for setting in section.children:
@@ -69,7 +69,7 @@ def _winners(statements: Sequence[Statement], model: Model) -> Iterator[Problem]
                 continue
             mine = model.defaults.get(keyword)
             if mine is not None and mine != value:
-                message = f"{keyword} {value!r} goes before {mine!r} in the defaults section of the configuration"
+                message = f"{keyword} {value!r} goes before {mine!r} in the defaults entry of the configuration"
                 yield _winner(setting, message)
             elif section.keyword == "defaults" and mine is None and keyword in _DEFAULTS_OPTIONS:
                 yield _winner(setting, f"{keyword} is an option of the configuration too", f"pathmesh defaults set {keyword}=…")

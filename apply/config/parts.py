@@ -28,7 +28,7 @@ class Indivisible(UsageError):
 
     def __init__(self, keys: Iterable[str], size: int, most: int) -> None:
         first, count = min(keys), len({*keys})
-        what = first if count == 1 else f"{first} and {count - 1} more sections that can only change together"
+        what = first if count == 1 else f"{first} and {count - 1} more entries that can only change together"
         super().__init__(
             f"{what}: {size:,} bytes; at most {most:,} are taken in one edit",
             code="edit-too-large",

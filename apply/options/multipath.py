@@ -50,7 +50,7 @@ PER_MAP: Mapping[str, Option] = (
             "const",
             "who ranks the paths; weightedpath, path_latency, datacore and iet need prio-args",
         ),
-        Option("prio-args", Printable(255), note="what the prioritizer is given; only with prio in the same section"),
+        Option("prio-args", Printable(255), note="what the prioritizer is given; only with prio in the same entry"),
         Option(
             "failback",
             Integer(1, 86400, ("immediate", "manual", "followover"), unit="seconds"),

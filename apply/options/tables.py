@@ -45,7 +45,7 @@ _WWID_META = table(
     OptionGroup.EXPECTATIONS,
     Option("alias", AliasType(), note="the map's name; without it, its WWID"),
     _COMMENT,
-    Option("disable", Flag(), "0", "the section is kept, the LUN is not allow-listed", rendered=False),
+    Option("disable", Flag(), "0", "the entry is kept, the LUN is not allow-listed", rendered=False),
     Option("nodes", _NODES, note="the nodes that should have the LUN, instead of those derived", rendered=False),
     Option("min-paths", Integer(1, 64, unit="paths"), note="as in defaults, for this LUN", rendered=False),
     Option("expected-paths", _EXPECTED, "auto", "as in defaults, for this LUN; auto = that", rendered=False),
@@ -54,7 +54,7 @@ _WWID_META = table(
 _STORAGE = table(
     OptionGroup.STORAGE,
     _COMMENT,
-    Option("disable", Flag(), "0", "the section is kept, no node is expected to have the storage", rendered=False),
+    Option("disable", Flag(), "0", "the entry is kept, no node is expected to have the storage", rendered=False),
     Option("nodes", _NODES, note="the nodes that have the storage; all without it", rendered=False),
 )
 
@@ -166,7 +166,7 @@ REFUSED: Mapping[str, Refusal] = {
     **dict.fromkeys(("hardware-handler", "vpd-vendor", "vendor", "product", "revision", "product-blacklist"), _DEVICE),
     "alias-prefix": Refusal("refused-option", "maps are named by WWID or alias, never by a prefix and a letter"),
     "retain-attached-hw-handler": Refusal("refused-option", "it has no effect on kernels since 4.3"),
-    "wwid": Refusal("refused-option", "it is the name of a LUN's section", "pathmesh lun add WWID"),
+    "wwid": Refusal("refused-option", "it is the name of a LUN's entry", "pathmesh lun add WWID"),
     "checker": Refusal("refused-option", "it is an old name of path-checker, and read as that"),
 }
 """Options of multipath.conf that no section takes."""

@@ -155,7 +155,7 @@ class _Checker:
         keyword = statement.keyword
         if name == "" and keyword == "multipaths":
             message = "options of single LUNs do not belong here"
-            yield finding("overrides-multipaths", statement, message, f"set them in the LUN's own section: pathmesh lun set; {_WHOLE_FILE}")
+            yield finding("overrides-multipaths", statement, message, f"set them in the LUN's own entry: pathmesh lun set; {_WHOLE_FILE}")
         elif keyword in grammar.sections:
             yield from self.section(keyword, grammar.sections[keyword], statement.children)
             yield from _incomplete(name, statement)

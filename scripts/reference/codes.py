@@ -29,8 +29,8 @@ What one node reports of one LUN, mild to severe:
 | `missing` | expected here, and there is no map |
 | `failed` | no usable path, or what is behind its paths is not one disk |
 
-What all nodes together make of a LUN: `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (works on some nodes, not on
-all), `failed`. `unknown` never hides something worse, and never reads as healthy. A change for the better shows after two polls in a
+What all nodes together make of a LUN: `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (down on some
+nodes), `failed`. `unknown` never hides something worse, and never reads as healthy. A change for the better shows after two polls in a
 row, one for the worse at once.
 
 The cluster's state is the worst of its LUNs, storages and NVMe subsystems, and no better than what else wants somebody to act:

@@ -18,7 +18,7 @@ Everything is one program, `pathmesh`. It asks the agent on this node over its l
 Its values are raw: bytes, seconds, whole digests, lists with commas, nothing for what is not known. Tables have colours on a terminal only.
 Without a terminal `--watch` prints the result anew whenever more than its ages changed.
 
-Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict: a stale digest, or an edit of a section with an open
+Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict: a stale digest, or an edit of an entry with an open
 conflict.
 
 Every change takes `--digest`, `--reason` and `--dry-run`. Without `--digest` a command reads, changes, and writes with the

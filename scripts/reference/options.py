@@ -11,14 +11,14 @@ from store.section_config import write
 _HEAD = """\
 # Options
 
-What may stand in the sections of the configuration, by kind of section. A name may be written with `_` for `-`; it is kept with `-`.
+What may stand in the entries of the configuration, by kind of entry. A name may be written with `_` for `-`; it is kept with `-`.
 A value is kept in the spelling shown here. Options with the name of one of multipath.conf(5) mean the same there; *own* options
 mean something to Pathmesh only and are never rendered. *Since* is the first release of multipath-tools that knows an option: on a
 node with an older one it is left out, and a note says so. A default that is not shown depends on something else, or is nothing.
 
 For what is not here there are the overrides: `pathmesh overrides --help`.
 
-`pathmesh config export` prints all sections as text; `config edit` and `config apply FILE` take it. It has the form of Proxmox VE's
+`pathmesh config export` prints all entries as text; `config edit` and `config apply FILE` take it. It has the form of Proxmox VE's
 `storage.cfg` (SectionConfig): a line `kind: name`, an indented `option value` for each option, and an empty line. Lines that begin with
 `#` are comments, and are not kept. The value of `comment` stands there as it was written; a line end or another character that would not
 be read back is written as its UTF-8 bytes in `%` codes, and a `%` that would begin such a code as `%25`.
@@ -39,10 +39,10 @@ _EXAMPLE = {
 
 _SCOPES = {
     "defaults": (
-        "The one section for all LUNs: `pathmesh defaults set OPTION=VALUE`. [Which setting holds](operations.md#which-setting-holds)\n"
+        "The one entry for all LUNs: `pathmesh defaults set OPTION=VALUE`. [Which setting holds](operations.md#which-setting-holds)\n"
         "where several set one option stands there."
     ),
-    "wwid": "A section for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. What it says goes before `defaults`.",
+    "wwid": "An entry for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. What it says goes before `defaults`.",
     **{scope.value: kind.about for scope, kind in STORAGES.items()},
 }
 

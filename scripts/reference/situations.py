@@ -141,6 +141,6 @@ SITUATIONS: Mapping[str, Situation] = {
     "subsystem-gone": Situation(
         "A node has lost all connections to an NVMe subsystem", subsystem("failed", "controller-lost", "all-paths-failed"), subsystem()
     ),
-    "conflict": Situation("Two nodes changed one section at the same time", lun(), lun(), conflicts=("defaults",)),
+    "conflict": Situation("Two nodes changed one entry at the same time", lun(), lun(), conflicts=("defaults",)),
 }
 """By a name of its own."""

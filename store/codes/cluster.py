@@ -48,7 +48,7 @@ MEMBER_FORGOTTEN = MEMBERSHIP.code(
 CONFLICTS = MEMBERSHIP.code(
     "conflicts",
     WARNING,
-    "sections of the configuration have concurrent values",
+    "entries of the configuration were changed on both sides",
     "Abschnitte der Konfiguration haben gleichzeitige Werte",
     "`pathmesh conflicts`, then `pathmesh resolve`",
 )

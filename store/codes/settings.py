@@ -61,5 +61,5 @@ NO_WWID = SETTINGS.code(
     WARNING,
     "a LUN is allow-listed under what no disk has as its WWID: older versions kept it as it was typed",
     "eine LUN ist unter etwas freigegeben, das keine Platte als WWID hat: ältere Versionen behielten es, wie es getippt war",
-    "add it under its WWID, and remove this section",
+    "add it under its WWID, and remove this entry",
 )

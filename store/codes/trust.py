@@ -7,7 +7,7 @@ TRUST = Chapter("Trust", "What follows from evictions, new keys and damage. [Sec
 EDITS_FELL = TRUST.code(
     "edits-fell",
     WARNING,
-    "edits fell with an evicted member or an old key; hosts keep what they have for those sections",
+    "edits fell with an evicted member or an old key; hosts keep what they have for those entries",
     "Änderungen sind mit einem ausgeschlossenen Mitglied gefallen; die Hosts behalten dort, was sie haben",
     "look at `pathmesh member fallen`; on an admin node enter anew what is to stay, then `pathmesh member fallen --confirm`",
 )

@@ -347,7 +347,7 @@ def test_what_is_done_after_the_click_is_not_in_that_save(nodes: list[Node], pan
     # The rest is still to be saved, on top of that.
     expect(page.locator(f".lun-line[data-wwid='{LUN_B}'][data-change=removed]")).to_be_visible()
     expect(page.get_by_label(f"Name of {LUN_A}")).to_have_value("vm-n")
-    expect(page.locator(".save-bar")).to_contain_text("2 sections changed")
+    expect(page.locator(".save-bar")).to_contain_text("2 entries changed")
     expect(page.locator(".moved")).to_be_hidden()
     page.get_by_role("button", name=f"Undo the changes of {LUN_B}").click()
     save(page)
@@ -510,7 +510,7 @@ def test_a_lun_that_was_removed_meanwhile_is_asked_about(nodes: list[Node], pane
     nodes[1].run("lun", "rm", LUN_B)
     page.get_by_role("button", name="Compare").click()
     view = page.get_by_role("dialog")
-    expect(view.locator(".three-way tbody tr").first).to_contain_text("no such section")
+    expect(view.locator(".three-way tbody tr").first).to_contain_text("no such entry")
     view.get_by_label("Keep yours").check()
     view.get_by_role("button", name="Go on with this").click()
     expect(page.locator(f".lun-line[data-wwid='{LUN_B}'][data-change=added]")).to_be_visible()
@@ -667,7 +667,7 @@ def test_many_luns_are_found_named_and_added_and_the_question_begins_with_what_i
     expect(question.locator("summary", has_text="Into the allow-list (60)")).to_have_count(1)
     accessible(page)
     question.get_by_role("button", name="Cancel").click()
-    expect(page.locator(".save-bar")).to_contain_text("61 sections changed")
+    expect(page.locator(".save-bar")).to_contain_text("61 entries changed")
 
 
 def test_wwids_stand_as_text_after_the_names(nodes: list[Node], panel: Any) -> None:
@@ -725,7 +725,7 @@ def test_sections_in_conflict_are_marked_and_lead_to_it(nodes: list[Node], panel
         problem = {
             "code": "conflict-open",
             "key": keys[0],
-            "detail": "has concurrent values: nothing was written",
+            "detail": "was changed on both sides: nothing was written",
             "hint": "pathmesh resolve",
         }
         route.fulfill(status=409, content_type="application/problem+json", json=problem)
@@ -743,7 +743,7 @@ def test_sections_in_conflict_are_marked_and_lead_to_it(nodes: list[Node], panel
         accessible(page)
     go(page, "luns")
     page.get_by_label(f"Name of {LUN_A}").fill("else")
-    expect(page.locator(".save-bar .fault")).to_contain_text("has concurrent values")
+    expect(page.locator(".save-bar .fault")).to_contain_text("was changed on both sides")
     expect(page.locator(".save-bar .fault a")).to_be_visible()
     expect(page.locator(".save-bar")).not_to_contain_text("pathmesh resolve")
 

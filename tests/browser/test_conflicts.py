@@ -131,7 +131,7 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any,
     card(page, A).get_by_label("Reason").fill("agreed on the phone")
     card(page, A).get_by_role("button", name=re.compile("written at n2")).click()
     expect(page.locator(".conflict")).to_have_count(0)
-    expect(page.get_by_text("No section has concurrent values.")).to_be_visible()
+    expect(page.get_by_text("No entry was changed on both sides.")).to_be_visible()
     assert options_of(nodes[0], LUN_A) == {"alias": "right", "min-paths": "1"}
     newest = nodes[0].get("/v1/history?limit=1")["edits"][0]
     assert newest["kind"] == "resolve" and newest["reason"] == "agreed on the phone"
@@ -202,7 +202,7 @@ def test_a_removal_is_a_value_too(tear: Any, visit: Any) -> None:
     page = visit(nodes[0], "#/conflicts").page
     expect(card(page, B).locator("table")).to_be_visible()
     told = rows(card(page, B).locator("table"))
-    assert told["Section"][0] == "there" and sorted(told["Section"][1:]) == ["removed", "there"]
+    assert told["Entry"][0] == "there" and sorted(told["Entry"][1:]) == ["removed", "there"]
     card(page, B).get_by_role("button", name=re.compile("written at n1")).click()
     expect(page.locator(".conflict")).to_have_count(0)
     assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
@@ -252,7 +252,7 @@ def test_a_write_that_a_conflict_refuses_leads_to_it(tear: Any, visit: Any) -> N
     nodes = tear(lambda n: edit(n, A, alias="left"), lambda n: edit(n, A, alias="right"), {A})
     page = visit(nodes[0], "#/configuration?part=luns", allowed=(r"status of 409",)).page
     page.get_by_label(f"Name of {LUN_A}").fill("third")
-    expect(page.locator(".save-bar .fault")).to_contain_text("concurrent values")
+    expect(page.locator(".save-bar .fault")).to_contain_text("changed on both sides")
     page.locator(".save-bar").get_by_role("link", name="To the conflict").click()
     expect(card(page, A).get_by_role("button", name=re.compile("Take the value")).first).to_be_focused()
 

@@ -160,7 +160,7 @@ def test_one_lun_by_its_name_in_the_address_and_one_that_nobody_knows(cluster: A
     page.wait_for_selector(".entry .what:has-text('LUN vmpool-a added')")
     search.fill("nobody-knows-this")
     search.press("Enter")
-    page.wait_for_selector(".history > .fault:has-text('there is no such section, LUN or alias')")
+    page.wait_for_selector(".history > .fault:has-text('there is no such entry, LUN or alias')")
     page.get_by_role("button", name="Clear the filter").click()
     entry(page, edit)
     page.wait_for_url(lambda url: url.endswith("#/history"))

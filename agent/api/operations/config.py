@@ -1,4 +1,4 @@
-"""Operations on the configuration: the document, its sections, edits."""
+"""Operations on the configuration: the document, its entries, edits."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any
@@ -48,7 +48,7 @@ DEFAULTS_ID = "global"
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
-    """One section of a document."""
+    """One entry of a document."""
 
     type: str
     id: str
@@ -63,7 +63,7 @@ class DocumentBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change of one section: only what is named changes."""
+    """A change of one entry: only what is named changes."""
 
     set: Values = {}
     delete: list[str] = []
@@ -88,7 +88,7 @@ class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """The change of one section within an edit; `remove` takes the whole section away, `new` refuses one that is there by any name."""
+    """The change of one entry within an edit; `remove` takes the whole entry away, `new` refuses one that is there by any name."""
 
     key: str
     set: Values = {}
@@ -98,7 +98,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class EditBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Several sections in one edit, all or nothing."""
+    """Several entries in one edit, all or nothing."""
 
     changes: Annotated[list[ChangeBody], Meta(max_length=limit("edit_keys"))]
     reason: Reason = ""
@@ -366,7 +366,7 @@ def _present(document: Document, key: str) -> Options:
         raise UsageError(
             f"there is no storage {key.removeprefix(STORAGE_PREFIX)[:80]!r}", code="not-found", hint="see `pathmesh storage ls`"
         )
-    raise UsageError(f"{key}: there is no such section", code="not-found")
+    raise UsageError(f"{key}: there is no such entry", code="not-found")
 
 
 def _not_allowed(wwid: str, hint: str) -> UsageError:
@@ -413,9 +413,9 @@ OPERATIONS = (
         digest=True,
         query=DRY_REASON,
     ),
-    Operation("POST", "/v1/config/edits", post_edits, "Change several sections in one edit", W, EditBody, digest=True, query=DRY + PREVIEW),
-    Operation("GET", "/v1/config/defaults", get_defaults, "The defaults section"),
-    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults section", W, PatchBody, digest=True, query=DRY),
+    Operation("POST", "/v1/config/edits", post_edits, "Change several entries in one edit", W, EditBody, digest=True, query=DRY + PREVIEW),
+    Operation("GET", "/v1/config/defaults", get_defaults, "The defaults entry"),
+    Operation("PATCH", "/v1/config/defaults", patch_defaults, "Change the defaults entry", W, PatchBody, digest=True, query=DRY),
     Operation("GET", "/v1/config/wwids", get_wwids, "The allow-listed LUNs"),
     Operation("POST", "/v1/config/wwids", post_wwid, "Allow-list a LUN", W, LunBody, digest=True, query=DRY),
     Operation("GET", "/v1/config/wwids/{wwid}", get_wwid, "One LUN's options"),

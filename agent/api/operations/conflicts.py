@@ -87,7 +87,7 @@ async def post_resolve(node: Node, request: Request) -> Response:
 
 
 OPERATIONS = (
-    Operation("GET", "/v1/conflicts", get_conflicts, "Keys with concurrent values"),
+    Operation("GET", "/v1/conflicts", get_conflicts, "Entries that were changed on both sides"),
     Operation(
         "POST", "/v1/conflicts/{key:path}/resolve", post_resolve, "End a conflict with one value", Access.WRITE, ResolveBody, query=DRY
     ),

@@ -16,7 +16,7 @@ from apply.options.tables import TABLES
 
 @cache
 def options_json() -> dict[str, Any]:
-    """Every option by the kind of its section, group by group, and those that no section takes with the reason."""
+    """Every option by the kind of its entry, group by group, and those that no entry takes with the reason."""
     options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in TABLES}
     refused: dict[str, dict[str, str]] = {scope.value: {} for scope in TABLES}
     forms = {(scope.value, name): asdict(form_of(option.type)) for scope, table in TABLES.items() for name, option in table.items()}
@@ -44,4 +44,4 @@ async def get_options(_: Node, __: Request) -> Response:
     return json_response(options_json())
 
 
-OPERATIONS = (Operation("GET", "/v1/options", get_options, "The options of each kind of section: values, defaults, what they mean"),)
+OPERATIONS = (Operation("GET", "/v1/options", get_options, "The options of each kind of entry: values, defaults, what they mean"),)

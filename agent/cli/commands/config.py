@@ -90,7 +90,7 @@ def export(console: Console) -> None:
 def apply(console: Console, source: str, write: Write) -> None:
     """Replace the whole configuration by the text of a file, or of standard input for `-`, all of it or nothing.
 
-    The LUNs that go or change are named first, and at a terminal you are asked if any goes. A text without a section is refused: to
+    The LUNs that go or change are named first, and at a terminal you are asked if any goes. A text without an entry is refused: to
     empty the configuration, name /dev/null as the FILE.
 
     \b
@@ -132,7 +132,7 @@ def import_file(console: Console, source: str, write: Write) -> None:
     \b
     Files that are known:
     multipath.conf       defaults and multipath sections become options, the others are added to the overrides
-    SectionConfig, JSON  what `config export` writes, also with --json: each section takes the place of the one that is there
+    SectionConfig, JSON  what `config export` writes, also with --json: each entry takes the place of the one that is there
     bindings             of /etc/multipath: the names become aliases of LUNs that have none
     wwids                of /etc/multipath: LUNs that a node sees are added
     storage.cfg          of Proxmox VE: volume groups and iSCSI targets become storages

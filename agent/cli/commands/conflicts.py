@@ -1,4 +1,4 @@
-"""`pathmesh conflicts` and `pathmesh resolve`: concurrent edits of one section, and how a person settles them."""
+"""`pathmesh conflicts` and `pathmesh resolve`: concurrent edits of one entry, and how a person settles them."""
 
 import json
 import re
@@ -40,7 +40,7 @@ _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 @click.command(cls=Command)
 @click.pass_obj
 def conflicts(console: Console) -> None:
-    """List the sections that nodes changed at the same time; exit status 4 while there is any.
+    """List the entries that were changed on both sides; exit status 4 while there is any.
 
     The version marked `applied` is what every node uses until the conflict is resolved; below them stands why.
     """
@@ -67,10 +67,10 @@ def conflicts(console: Console) -> None:
 @write_options
 @click.pass_obj
 def resolve(console: Console, key: str, take: str | None, source: str | None, write: Write) -> None:
-    """Settle the conflict of a section: keep one version, or give a new value.
+    """Settle the conflict of an entry: keep one version, or give a new value.
 
-    KEY is the section as `conflicts` names it. A value is a file with lines `option value` as `config show` prints them, or a JSON object;
-    JSON `null` removes the section. For the key `overrides` it is the text itself. Only the versions that exist when the command runs are
+    KEY is the entry as `conflicts` names it. A value is a file with lines `option value` as `config show` prints them, or a JSON object;
+    JSON `null` removes the entry. For the key `overrides` it is the text itself. Only the versions that exist when the command runs are
     settled; one that arrives later stays a conflict. Where versions may still arrive, name the edit, not the number.
 
     \b
@@ -146,7 +146,7 @@ def _value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict
     lines = ["" if line.lstrip().startswith("#") else line.strip() for line in text.split("\n")]
     first = next(filter(None, lines), "")
     if not first and not names_nothing(source):
-        hint = f"a section without options is its header alone, `{_header(key, siblings)}`; `null` removes it"
+        hint = f"an entry without options is its header alone, `{_header(key, siblings)}`; `null` removes it"
         raise PathmeshError(f"{source_name(source)}: there is no value in it", code="no-section", hint=hint)
     headed = _HEADER.fullmatch(first) and (key.startswith(STORAGE_PREFIX) or first.startswith(("wwid:", "defaults:")))
     added = 0 if headed else 1  # else it is an option, as `alias: x`

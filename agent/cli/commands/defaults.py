@@ -1,4 +1,4 @@
-"""`pathmesh defaults`: the defaults section."""
+"""`pathmesh defaults`: the defaults entry."""
 
 import click
 
@@ -9,18 +9,18 @@ from agent.cli.writes import DEFAULTS, Write, assignments, digest_for, option_na
 
 @click.group(cls=Group)
 def defaults() -> None:
-    """Show and change the defaults section, which holds for every LUN."""
+    """Show and change the defaults entry, which holds for every LUN."""
 
 
 @defaults.command("show")
 @click.pass_obj
 def show(console: Console) -> None:
-    """Show the options of the defaults section."""
+    """Show the options of the defaults entry."""
     body = console.get(DEFAULTS)
     if console.output == "json":
         console.json(body)
         return
-    console.table(("OPTION", "VALUE"), sorted(body["options"].items()), empty="the defaults section is empty")
+    console.table(("OPTION", "VALUE"), sorted(body["options"].items()), empty="the defaults entry is empty")
 
 
 @defaults.command("set")
@@ -42,7 +42,7 @@ def set_options(console: Console, options: tuple[str, ...], write: Write) -> Non
 @write_options
 @click.pass_obj
 def unset_options(console: Console, options: tuple[str, ...], write: Write) -> None:
-    """Remove default options; a section without options goes as a whole."""
+    """Remove default options; an entry without options goes as a whole."""
     _change(console, write, {}, [option_name(name) for name in options])
 
 

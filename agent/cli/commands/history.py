@@ -40,9 +40,9 @@ _ROLLOUT_ROLES = {
 @click.option("--limit", type=click.IntRange(1, 10_000), default=50, show_default=True, metavar="N", help="At most so many edits.")
 @click.pass_obj
 def history(console: Console, key: str | None, limit: int) -> None:
-    """Show who changed what and why, newest first; of one section if KEY is given.
+    """Show who changed what and why, newest first; of one entry if KEY is given.
 
-    KEY is a section (`defaults`, `overrides`, `wwid/…`, `storage/…`), a WWID, a storage or a LUN's alias. What a value was before
+    KEY is an entry (`defaults`, `overrides`, `wwid/…`, `storage/…`), a WWID, a storage or a LUN's alias. What a value was before
     an edit is left out where this node no longer knows it. -v shows every change of every edit, members' keys too.
 
     \b
@@ -70,9 +70,9 @@ def history(console: Console, key: str | None, limit: int) -> None:
 @write_options
 @click.pass_obj
 def revert(console: Console, edit: str, write: Write) -> None:
-    """Undo an edit by a new one: each section that it changed gets the value that it had before.
+    """Undo an edit by a new one: each entry that it changed gets the value that it had before.
 
-    EDIT is named as `config history` shows it. Refused if one of the sections was changed again since or has an open conflict, or if
+    EDIT is named as `config history` shows it. Refused if one of the entries was changed again since or has an open conflict, or if
     this node no longer knows what was before. The LUNs that go or change are named first, and at a terminal you are asked if any goes.
 
     \b
@@ -153,11 +153,11 @@ def _lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
     head = f"{console.paint(edit_text(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{reason}  {', '.join(marks)}"
     lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
-        lines.append(f"and {entry['more_keys']} more sections")
+        lines.append(f"and {entry['more_keys']} more entries")
     if not console.verbose and len(lines) > LINES_SHOWN:
         lines[LINES_SHOWN - 1 :] = [f"and {len(lines) - LINES_SHOWN + 1} more lines: -v shows them"]
     if entry.get("concurrent_with"):
-        lines.append(f"concurrent with {', '.join(edit_text(other) for other in entry['concurrent_with'])}")
+        lines.append(f"at the same time as {', '.join(edit_text(other) for other in entry['concurrent_with'])}")
     return [head, *(f"    {line}" for line in lines)]
 
 

@@ -86,7 +86,7 @@ def evict(console: Console, name: str, write: Write) -> None:
 @write_options
 @click.pass_obj
 def fallen(console: Console, confirm: bool, write: Write) -> None:
-    """List what fell with evicted members. Hosts keep what they have for those sections until an admin confirms, or writes them anew."""
+    """List what fell with evicted members. Hosts keep what they have for those entries until an admin confirms, or writes them anew."""
     body = console.get(FALLEN)
     if console.output != "json":
         rows = [
@@ -193,7 +193,7 @@ def find(console: Console, name: str, address: str) -> None:
 @click.argument("source", metavar="[FILE|-]", required=False)
 @click.pass_obj
 def split(console: Console, source: str | None) -> None:
-    """After two sides have retired each other: print the sections that were written here since, for `config import` over there.
+    """After two sides have retired each other: print the entries that were written here since, for `config import` over there.
 
     With FILE, an export of the other side, print that with all of this side's changes in it, removals too, for `config apply`.
 
@@ -210,7 +210,7 @@ def split(console: Console, source: str | None) -> None:
         with naming(source):
             theirs = to_document(parse(read_document(source, own_words)))
         if not theirs and not names_nothing(source):
-            raise PathmeshError("the other side's export has no section", code="no-section", hint="if it is empty, name /dev/null")
+            raise PathmeshError("the other side's export has no entry", code="no-section", hint="if it is empty, name /dev/null")
         both = theirs | to_document(parse(body["text"]))
         body["text"] = for_people(write_text({key: value for key, value in both.items() if key not in body["removed"]}))
     if console.output == "json":
@@ -245,7 +245,7 @@ def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
     if console.output == "json":
         console.json({**begun._asdict(), "dry_run": dry_run})
         return
-    what = f"the admin of a new cluster with {begun.sections} sections" + (
+    what = f"the admin of a new cluster with {begun.sections} entries" + (
         f", without {listed(begun.left_behind, 10)}" if begun.left_behind else ""
     )
     console.say(f"dry run: {begun.node} would be {what}" if dry_run else f"{begun.node} is {what}; now: systemctl start pathmesh")

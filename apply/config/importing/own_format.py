@@ -92,7 +92,7 @@ def read_json(text: str) -> Sections | str:
         if key in sections:
             raise _no_json(f"{place}: {key} is there twice")
         if "options" not in each:
-            raise _no_json(f"{place}: `options` is missing, and without it all that the section has would go")
+            raise _no_json(f"{place}: `options` is missing, and without it all that the entry has would go")
         options = each["options"]
         if not isinstance(options, dict) or not all(isinstance(item, str | int) for item in options.values()):
             raise _no_json(f"{place}.options: expected an object of texts and numbers")
@@ -133,7 +133,7 @@ def _key(place: str, section: Mapping[str, Any]) -> str:
     if kind == DEFAULTS or (kind is None and name is None and "digest" in section):
         return DEFAULTS
     if not isinstance(kind, str) or not isinstance(name, str) or not name or name == DEFAULTS_ID:
-        raise _no_json(f"{place}: expected `type` and `id` of a section, not {shown(str(kind))} and {shown(str(name))}")
+        raise _no_json(f"{place}: expected `type` and `id` of an entry, not {shown(str(kind))} and {shown(str(name))}")
     return (WWID_PREFIX if kind == "wwid" else STORAGE_PREFIX) + name
 
 

@@ -361,7 +361,7 @@ class Handler(BaseHTTPRequestHandler):
             problems = [{"line": issue.line, "message": f"line {issue.line}: {issue.message}"} for issue in parsed.issues]
             raise Refused(400, "invalid-text", f"line {first.line}: {first.message}", problems=problems)
         if not parsed.sections and self.fake.document:
-            raise Refused(422, "no-section", "there is no section in it")
+            raise Refused(422, "no-section", "there is no entry in it")
         return self._commit(section_config.to_document(parsed), query, query.get("reason"))
 
     def _post_config(self, rest: list[str], query: dict[str, str], body: Any) -> Any:

@@ -195,7 +195,7 @@ def test_a_closed_stream_is_as_one_that_leads_nowhere(fake_agent: Any, tmp_path:
     result = subprocess.run(["bash", "-c", command], capture_output=True, text=True, timeout=30, check=False)
     assert "Traceback" not in result.stderr
     assert (result.returncode, list(fake_agent.document)) == (1, ["wwid/a"])
-    assert "standard input: there is no section in it" in result.stderr
+    assert "standard input: there is no entry in it" in result.stderr
 
 
 HEAVY = ("click", "rich", "sqlalchemy", "zmq", "starlette", "cryptography", "nacl", "asyncio", "msgspec", "email", "http.client", "pathlib")

@@ -104,3 +104,7 @@ def test_json_values_as_cells() -> None:
 def test_a_line_is_cut_by_what_is_seen_of_it() -> None:
     line = paint("failed", "failed") + " 0/2"
     assert (clipped(line, 10), clipped(line, 4), clipped("failed", 4)) == (line, paint("fai", "failed") + ">", "fai>")
+
+
+def test_counts_say_what_partial_means() -> None:
+    assert counts_text({"healthy": 2, "partial": 1}, ("partial", "healthy")) == "1 down on some nodes, 2 healthy"

@@ -70,7 +70,7 @@ defaults {
 }
 """
     told = [(p.line, p.message.partition(": ")[2], p.hint) for p in found(document, text, "overrides-winner")]
-    section = "in the defaults section of the configuration"
+    section = "in the defaults entry of the configuration"
     assert told == [
         (5, f"no_path_retry '3' goes before '5' {section}, which is only a default then: for other arrays, too", ""),
         (9, f"no_path_retry '12' goes before '5' {section}", ""),

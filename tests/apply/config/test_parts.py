@@ -99,7 +99,7 @@ def test_names_that_go_round_change_together_and_a_row_of_them_one_after_the_oth
     row = {key: {"alias": f"l{n + 1}x"} for n, key in enumerate(before)}
     assert len(made(before, row, 60)) > 3
     ring = {key: {"alias": f"l{(n + 1) % 6}x"} for n, key in enumerate(before)}
-    with pytest.raises(Indivisible, match="5 more sections that can only change together"):
+    with pytest.raises(Indivisible, match="5 more entries that can only change together"):
         made(before, ring, 60)
 
 

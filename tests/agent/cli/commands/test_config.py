@@ -104,7 +104,7 @@ def test_nothing_is_said_by_its_name_alone(run: Run, configured: Any, tmp_path: 
     masked.symlink_to("/dev/null")
     for source in ("-", str(empty), str(masked)):
         result = run("config", "apply", source, input="")
-        assert result.exit_code == 1 and "there is no section in it" in result.stderr
+        assert result.exit_code == 1 and "there is no entry in it" in result.stderr
         assert configured.text == TEXT
     assert run("config", "diff", "/dev/null").exit_code == 0 and configured.text == TEXT
     result = run("config", "apply", "/dev/null", "--reason", "sold")

@@ -59,10 +59,10 @@ def test_each_edit_has_a_line_and_its_changes_below(run: Run, fake_agent: Any) -
         "    defaults removed",
         "9f3a21c0:16  2026-07-03T12:00:00Z  n1  superseded",
         f"    {KEY} added: alias a",
-        "    concurrent with 0badcafe:3",
+        "    at the same time as 0badcafe:3",
         '9f3a21c0:15  2026-07-03T12:00:00Z  n1: "release 12"  conflict, late',
         "    storage/s set (what was before is not known): type lvm",
-        "    and 9 more sections",
+        "    and 9 more entries",
         '9f3a21c0:14  2026-07-03T12:00:00Z  n1: "\\x1b[2Jx y"  applied, resolve',
         "    defaults changed: polling-interval 5 -> 6",
     ]
