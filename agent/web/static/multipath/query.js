@@ -7,16 +7,22 @@ import { gravityOf } from "./cells.js";
 export const STATES = ["failed", "partial", "degraded", "unknown", "pending", "healthy", "unused"];
 /** The states of a cell, worst first. */
 export const CELL_STATES = ["failed", "missing", "degraded", "unknown", "pending", "unexpected", "healthy", "absent"];
+/** What can be asked for beside the states: one path is left on some node. */
+const LAST_PATH = "last-path";
+const CHOICES = [...STATES, LAST_PATH];
 const RANK = new Map(STATES.map((state, rank) => [state, rank]));
 const CELL_RANK = new Map(CELL_STATES.map((state, rank) => [state, rank]));
+const MANY_PATHS = 1024;
 const NO_CELL = CELL_STATES.length;
 
 const rankOf = (state) => RANK.get(state) ?? RANK.get("unknown");
 
-/** How urgent a row is: 0 is the most. What puts data at risk goes before all, what is to be looked at before what is not. */
-function urgency({ state, flags }) {
+/** How urgent a row is: 0 is the most. What puts data at risk goes before all; then state, fewest usable paths, and what is to be looked at. */
+function urgency({ state, flags, lastPath, fewest = Infinity }) {
   const gravity = gravityOf(flags);
-  return gravity === "grave" ? 0 : 2 * rankOf(state) + (gravity ? 1 : 2);
+  if (gravity === "grave") return 0;
+  const rank = lastPath ? Math.min(rankOf(state), rankOf("degraded")) : rankOf(state); // accepted or not
+  return 2 * (rank * MANY_PATHS + Math.min(fewest, MANY_PATHS - 1)) + (gravity ? 1 : 2);
 }
 
 /** How severe a cell's state is: 0 is the worst. */
@@ -26,7 +32,7 @@ export const cellRank = (state) => CELL_RANK.get(state) ?? CELL_RANK.get("unknow
 export function parseQuery(parameters) {
   const sort = parameters.sort ?? "";
   return {
-    states: new Set((parameters.state ?? "").split(",").filter((state) => RANK.has(state))),
+    states: new Set((parameters.state ?? "").split(",").filter((state) => CHOICES.includes(state))),
     storage: parameters.storage ?? "",
     array: parameters.array ?? "",
     text: parameters.q ?? "",
@@ -38,7 +44,7 @@ export function parseQuery(parameters) {
 /** The same as parameters of an address; what is usual is left out. */
 export function formatQuery({ states, storage, array, text, sort, down }) {
   return {
-    state: STATES.filter((state) => states.has(state)).join(","),
+    state: CHOICES.filter((state) => states.has(state)).join(","),
     storage,
     array,
     q: text,
@@ -53,7 +59,7 @@ export const filters = ({ states, storage, array, text }) => states.size > 0 || 
 export function fits({ states, storage, array, text }, { anyState = false } = {}) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (row) => {
-    if (!anyState && states.size && !states.has(RANK.has(row.state) ? row.state : "unknown")) return false;
+    if (!anyState && states.size && !states.has(RANK.has(row.state) ? row.state : "unknown") && !(row.lastPath && states.has(LAST_PATH))) return false;
     if (storage && !row.storages.includes(storage)) return false;
     if (array && row.array !== array) return false;
     if (!words.length) return true;
@@ -89,12 +95,13 @@ export function ordering({ sort, down }, ranks) {
   return (a, b) => sign * primary(a, b) || state(a, b) || ranks.get(a.key) - ranks.get(b.key);
 }
 
-/** How many rows are in each state. */
+/** How many rows are in each state, and on their last path. */
 export function countStates(rows) {
-  const counts = new Map(STATES.map((state) => [state, 0]));
+  const counts = new Map(CHOICES.map((state) => [state, 0]));
   for (const row of rows) {
     const state = RANK.has(row.state) ? row.state : "unknown";
     counts.set(state, counts.get(state) + 1);
+    if (row.lastPath) counts.set(LAST_PATH, counts.get(LAST_PATH) + 1);
   }
   return counts;
 }
