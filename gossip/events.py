@@ -32,6 +32,8 @@ class LocalEdit:
     covers: Mapping[str, tuple[Dot, ...]] = field(default_factory=dict)
     more: bool = False
     """Another one follows at once: both go to the disk in one transaction."""
+    person: str = ""
+    """The user who asked for it; empty if the agent writes by itself."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,6 +43,7 @@ class _Edit(msgspec.Struct, frozen=True):
     kind: str
     covers: dict[str, tuple[Dot, ...]]
     more: bool = False
+    person: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class _Batch(msgspec.Struct, frozen=True):
@@ -91,7 +92,7 @@ def reduced(event: Event, health: Health, largest_health: int) -> tuple[Any, int
         case LocalEdit():
             changes = {key: dict(value) if value is not None else None for key, value in event.changes.items()}
             covers = {key: tuple(dots) for key, dots in event.covers.items()}
-            edit = _Edit(event.request, changes, event.wall, event.reason, event.kind, covers, event.more)
+            edit = _Edit(event.request, changes, event.wall, event.reason, event.kind, covers, event.more, event.person or msgspec.UNSET)
             return edit, len(_encoder.encode(edit))
         case _:
             return event, 0
@@ -113,7 +114,9 @@ def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
             return SendRefused(kept.key, codec.decode(*kept.hello) if kept.hello is not None else Delta())
         case _Edit():
             # Interned: an edit leaves a field out if it is the default itself, not if it only equals it.
-            return LocalEdit(kept.request, kept.changes, kept.wall, kept.reason, intern(kept.kind), kept.covers, kept.more)
+            return LocalEdit(
+                kept.request, kept.changes, kept.wall, kept.reason, intern(kept.kind), kept.covers, kept.more, kept.person or ""
+            )
     event: Event = kept
     return event
 

@@ -147,6 +147,8 @@ LIMITS: dict[str, Limit] = {
     "dump_edits": Limit(5_000, "edits", "the history in a dump", "the newest are told; `next` leads to the others"),
     "dump_maps_bytes": Limit(64 * MIB, "bytes", "the maps in a dump, which is held whole", "further nodes are named in `left_out`"),
     "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "backup or restore refused"),
+    "person_chars": Limit(64, "characters", "the name of the person in an edit, as it is written and shown", "cut"),
+    "people": Limit(256, "users", "names of those who write here, kept so that no edit waits for one", "oldest forgotten"),
     "history_answer_bytes": Limit(4 * MIB, "bytes", "one answer with edits of the history", "the rest is on the next page"),
     "applied_clock": Limit(256, "actors", "a node's apply cell tells up to which edits it applied", "not told: digests are compared"),
     "events_in_memory": Limit(1_000, "events", "what readers are answered from; older ones are read from the database", "oldest forgotten"),

@@ -23,3 +23,8 @@ def truth(text: str) -> bool | None:
     """What a word says, in upper or lower case; None for one that says neither."""
     word = text.lower()
     return True if word in TRUE_WORDS else False if word in FALSE_WORDS else None
+
+
+def who(node: object, person: object) -> str:
+    """Who made an edit, as `alice@n1`; the node alone where no person is named."""
+    return f"{person}@{node}" if person else str(node)

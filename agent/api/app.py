@@ -15,6 +15,7 @@ from starlette.types import Receive, Scope, Send
 
 from agent import __version__
 from agent.access.clients import Client, require_writer
+from agent.access.people import acting_for, people
 from agent.api.catching_up import CatchingUp, is_caught_up
 from agent.api.errors import http_error, pathmesh_error, unforeseen
 from agent.api.operations import (
@@ -118,7 +119,8 @@ class _Endpoint:
         if not operation.digest:
             _note_write(operation, request, client)
         try:
-            await self._answer(operation, request, send)
+            with acting_for(people.name(client.uid)):
+                await self._answer(operation, request, send)
         finally:
             if operation.digest:  # an edit does not wait for its line
                 _note_write(operation, request, client)

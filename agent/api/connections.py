@@ -1,11 +1,13 @@
 """The connections to the local socket: each user has a share of them, and who is beyond it is told so."""
 
+import os
 from http import HTTPStatus
 from typing import Any, ClassVar
 
 from agent.access import name_service
 from agent.access.clients import Client, client_of
-from agent.access.shares import Holder, Shares, holder_of
+from agent.access.people import people
+from agent.access.shares import Holder, Rank, Shares, holder_of
 from agent.api.errors import problem
 from agent.api.patience import PatientProtocol
 from store.errors import UsageError
@@ -22,11 +24,15 @@ class Door:
         """Those that were refused and have not hung up yet, the oldest first."""
         self._admin_group = admin_group
         self._gid_at_start = name_service.group_id(admin_group)
+        for uid in (0, os.geteuid()):
+            people.expect(uid)
 
     def admit(self, client: Client) -> Holder:
         """Take a place for the client, without waiting for the name service. UsageError `too-many-clients`."""
         holder = holder_of(client, name_service.names.last_gid(self._admin_group, self._gid_at_start))
         self.shares.take(holder)
+        if holder.rank is not Rank.READER:
+            people.expect(client.uid)
         return holder
 
 

@@ -24,6 +24,7 @@ from agent.cli.selection import EVERYTHING, Selection, is_well
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import advice, told
+from store.words import who
 
 BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12
@@ -188,7 +189,7 @@ def accepted_text(cell: Mapping[str, Any]) -> str:
         return ""
     until = f" until {acked['expires']}" if acked.get("expires") else ""
     reason = f": {acked['reason']}" if acked.get("reason") else ""
-    return one_line(f"accepted by {acked.get('by') or '?'}{until}{reason}")
+    return one_line(f"accepted by {who(acked.get('by') or '?', acked.get('person'))}{until}{reason}")
 
 
 def paths_text(cell: Mapping[str, Any]) -> str:

@@ -8,7 +8,7 @@ from agent.cluster.admins import require_admin
 from agent.disk.birth import Birth
 from agent.edits.writer import Writer
 from agent.picture.cell_view import iso
-from agent.picture.maintenance import PREFIX, maintenance_reason, maintenance_value
+from agent.picture.maintenance import PREFIX, Maintenance, maintenance_reason, maintenance_value
 from agent.picture.picture import Picture
 from gossip.engine import Engine
 from gossip.join.messages import JoinCode, JoinMember, JoinReply, JoinRequest
@@ -19,6 +19,7 @@ from store.errors import UsageError
 from store.limits import limit
 from store.replica.clocks import Dot
 from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
+from store.replica.person import person_of
 
 
 def _identity(node: Member | JoinRequest) -> set[bytes | str]:
@@ -48,7 +49,7 @@ class Members:
                 "role": m.role.value,
                 "state": m.state.value,
                 "liveness": self.standing(m.name, now),
-                "maintenance": maintenance[m.name].json() if m.name in maintenance else None,
+                "maintenance": self.maintenance_json(m.name, maintenance[m.name]) if m.name in maintenance else None,
                 "connected": m.name == self._birth.name or self._engine.connected(m.name),
                 "actor": m.actor.hex(),
                 "public_key": m.curve_key,
@@ -201,6 +202,12 @@ class Members:
                     code=JoinCode.FAILED,
                     hint="was the keys directory copied from there? every node makes its own",
                 )
+
+    def maintenance_json(self, name: str, found: Maintenance) -> dict[str, Any]:
+        """A member's maintenance as users see it, with who wrote it."""
+        replica = self._engine.replica
+        written = replica.fold.winner(PREFIX + name)
+        return found.json() | {"author": written and written.author, "person": written and person_of(replica.signed(written.dot))}
 
     async def set_maintenance(
         self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False

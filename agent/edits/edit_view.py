@@ -8,27 +8,30 @@ from agent.edits.past import Past, rank
 from agent.picture.cell_view import iso
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.maintenance import maintenance_reason
-from store.document import Options
+from store.document import WWID_PREFIX, Options
 from store.errors import listed
 from store.replica.clocks import Dot, covers
 from store.replica.edits import LATE, Edit, SignedEdit
-from store.replica.fold import Fold, value_stays
+from store.replica.fold import Fold, Sibling, value_stays
 from store.replica.members import MEMBER_PREFIX, Member, MemberState, read_member
+from store.replica.person import person_of
 from store.replica.replica import Replica
+from store.words import who
 
 CONCURRENT_SHOWN = 16
 
 
-def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | None = None) -> dict[str, Any]:
-    """One edit; of its keys at most so many are told. `past` must know all of the edit's keys."""
+def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | None = None, sought: str | None = None) -> dict[str, Any]:
+    """One edit; of its keys at most so many are told, the `sought` one among them. `past` must know all of the edit's keys."""
     edit = signed.edit
     void = replica.is_void(signed)
-    shown = sorted(edit.changes)[:keys]
+    shown = sorted(sorted(edit.changes, key=lambda key: (key != sought, key))[:keys])
     states = {key: "void" if void else _state(replica, edit, key, past) for key in edit.changes}
     return {
         "edit": str(edit.dot),
         "kind": edit.kind,
         "author": replica.signed_by(edit),
+        "person": person_of(signed),
         "wall": iso(edit.wall),
         "reason": edit.reason,
         "state": _overall(set(states.values())),
@@ -43,6 +46,11 @@ def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | 
 def short(dot: Dot) -> str:
     """An edit's name with its actor cut short, for messages."""
     return f"{dot.actor.hex()[:8]}:{dot.counter}"
+
+
+def writer_of(replica: Replica, sibling: Sibling) -> str:
+    """Who wrote a value: the person beside the node."""
+    return who(sibling.author, person_of(replica.signed(sibling.dot)))
 
 
 def applied_one(fold: Fold, key: str) -> str:
@@ -102,6 +110,7 @@ def _change(replica: Replica, edit: Edit, key: str, state: str, past: Past) -> d
     winner = replica.fold.winner(key)
     return {
         "key": key,
+        "name": (new.get("alias") or old.get("alias")) if key.startswith(WWID_PREFIX) else None,
         "action": _action(known, before, after),
         "state": state,
         "winner": winner is not None and winner.dot == edit.dot,

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from agent.edits.edit_view import entry_json, short
+from agent.edits.edit_view import entry_json, short, writer_of
 from agent.edits.past import Base, Before, Past, Runs, rank
 from agent.edits.writer import ConflictOpen, Expected, Writer, Written
 from agent.picture.lun_names import lun_names
@@ -82,12 +82,14 @@ class History:
         below = _read_cursor(cursor) if cursor is not None else None
         async with self._one_at_a_time:
             replica = self._engine.replica
+            if key is not None and not known_here:
+                wanted = await self._once_called(replica, key.strip()) or wanted
             known = await self._choose(replica, lambda signed: wanted is None or wanted in signed.edit.changes, most, below)
             past = await self._past(replica, known)
             entries: list[bytes] = []
             size, last = 0, None
             for signed in known.chosen:
-                entry = msgspec.json.encode(entry_json(replica, signed, past, keys=KEYS_SHOWN))
+                entry = msgspec.json.encode(entry_json(replica, signed, past, keys=KEYS_SHOWN, sought=wanted))
                 if entries and size + len(entry) > limit("history_answer_bytes"):
                     break
                 entries.append(entry)
@@ -253,6 +255,16 @@ class History:
                 return key, True
         return WWID_PREFIX + names.existing(text.removeprefix(WWID_PREFIX)), of_lun or wwid is not None
 
+    async def _once_called(self, replica: Replica, alias: str) -> str | None:
+        """The key of the LUN that was the last to be written with this alias."""
+
+        def named(signed: SignedEdit) -> str | None:
+            changes = signed.edit.changes.items()
+            return next((key for key, value in changes if value and value.get("alias") == alias and key.startswith(WWID_PREFIX)), None)
+
+        known = await self._choose(replica, lambda signed: named(signed) is not None and not replica.is_void(signed), 1)
+        return named(known.chosen[0]) if known.chosen else None
+
     def _unknown(self, text: str) -> UsageError:
         hint = lun_names(self._picture).hint(text)
         if not hint.startswith("did you mean"):
@@ -294,7 +306,7 @@ class History:
             return
         newer = max((s for s in siblings if s.dot != edit.dot), key=lambda s: s.rank, default=None)
         if newer is not None:
-            raise ChangedSince(key, newer.dot, newer.author)
+            raise ChangedSince(key, newer.dot, writer_of(self._engine.replica, newer))
         later = past.later(edit, key)  # the key is gone, and so is the record of its removal
         if later is not None:
             raise ChangedSince(key, later.dot, later.author)

@@ -14,6 +14,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Reporter
 from store.replica.clocks import Dot, covers
+from store.replica.person import person_of
 
 UNKNOWN, WAITING, COMMITTED, APPLIED, FAILED, NOT_APPLICABLE = "unknown", "waiting", "committed", "applied", "failed", "not-applicable"
 STATES = (FAILED, UNKNOWN, WAITING, COMMITTED, APPLIED, NOT_APPLICABLE)
@@ -33,6 +34,7 @@ def rollout(engine: Engine, picture: Picture, dot: Dot) -> dict[str, Any]:
     return {
         "edit": str(dot),
         "author": engine.replica.signed_by(signed.edit) if signed else None,
+        "person": person_of(signed),
         "wall": iso(signed.edit.wall) if signed else None,
         "reason": signed.edit.reason if signed else None,
         "keys": sorted(signed.edit.changes) if signed else None,

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
+from agent.access.people import acting_person
 from agent.edits.aside import aside
 from agent.edits.draft import Draft, Known, Outcome, draft, in_document, outcome, small_draft
 from agent.edits.emptying import check_overrides_replaced, check_replaced
@@ -329,7 +330,7 @@ def _part(reason: str, number: int, count: int) -> str:
 
 
 def _edit(changes: Changes, reason: str, kind: str = CHANGE, covers: Mapping[str, tuple[Dot, ...]] | None = None) -> LocalEdit:
-    return LocalEdit(0, changes, time.time(), reason, kind, covers or {})
+    return LocalEdit(0, changes, time.time(), reason, kind, covers or {}, person=acting_person())
 
 
 def _dot(text: str) -> Dot:

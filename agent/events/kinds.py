@@ -117,7 +117,7 @@ KINDS: Mapping[str, EventKind] = {
     ),
     "edit": EventKind(
         CONFIGURATION,
-        "an edit was committed here: `edit`, `edit_kind`, `author`, `reason`, `keys` (the first), `more_keys` (how many more)",
+        "an edit was committed here: `edit`, `edit_kind`, `author`, `person`, `reason`, `keys` (the first), `more_keys` (how many more)",
         "edit",
         "Änderung",
     ),

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 from agent import __version__
-from agent.edits.edit_view import applied_one, edit_line, is_late, short, why_applied
+from agent.edits.edit_view import applied_one, edit_line, is_late, short, why_applied, writer_of
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
 from agent.events.matrix_events import Happening, MatrixEvents
@@ -21,6 +21,8 @@ from store.limits import limit
 from store.replica.clocks import Actor, Dot
 from store.replica.fold import Fold
 from store.replica.members import MEMBER_PREFIX, MemberState
+from store.replica.person import person_of
+from store.words import who
 
 SETTLE_SECONDS = 0.1
 """How long after news the rows are compared."""
@@ -133,13 +135,14 @@ class EventSources:
                     told += 1
                     edit = signed.edit
                     keys = sorted(edit.changes)
-                    late = is_late(replica, edit)
+                    late, person = is_late(replica, edit), person_of(signed)
                     self._events.note(
                         "late-edit" if late else "edit",
-                        edit_line(edit, replica.signed_by(edit), late=late),
+                        edit_line(edit, who(replica.signed_by(edit), person), late=late),
                         edit=str(edit.dot),
                         edit_kind=edit.kind,
                         author=replica.signed_by(edit),
+                        person=person,
                         reason=edit.reason,
                         keys=keys[:KEYS_SHOWN],
                         more_keys=max(0, len(keys) - KEYS_SHOWN),
@@ -159,7 +162,7 @@ class EventSources:
         found = []
         for key in opened[: limit("events_at_once") + 1]:
             siblings = fold.siblings(key)
-            authors = ", ".join(sorted({s.author for s in siblings}))
+            authors = ", ".join(sorted({writer_of(self._engine.replica, s) for s in siblings}))
             message = f"{key} has concurrent values, by {authors}: {applied_one(fold, key)}, because {why_applied(fold, key)}"
             found.append(Happening(message, {"key": key, "edits": [str(s.dot) for s in siblings], "applied": _applied(fold, key)}))
         self._tell("conflict-opened", found, len(opened))
@@ -171,7 +174,7 @@ class EventSources:
         told = []
         for key in ended[: limit("events_at_once") + 1]:
             winner = fold.winner(key)
-            by = f" by {winner.author} (edit {short(winner.dot)})" if winner is not None else ""
+            by = f" by {writer_of(self._engine.replica, winner)} (edit {short(winner.dot)})" if winner is not None else ""
             told.append(Happening(f"the conflict of {key} was resolved{by}", {"key": key, "edit": str(winner.dot) if winner else None}))
         self._tell("conflict-resolved", told, len(ended))
 

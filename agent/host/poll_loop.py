@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
+from functools import cache
 
 import msgspec
 import structlog
@@ -41,6 +42,8 @@ from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen
 from store.records import Records
 from store.replica import level
+from store.replica.clocks import parse_dot
+from store.replica.person import person_of
 
 BOOT_SECONDS = 120.0
 """So soon after the host's boot nothing is learned, and nothing that was not there yet is missing: paths come up one by one. Without a
@@ -269,9 +272,10 @@ class PollLoop:
     def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
         """This node's, each with its end by this node's clock. One without `since` tells no length, and ends at its wall time."""
         prefix, found = f"ack/{self._state.name}/", {}
+        person = cache(lambda dot: person_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
         for key, (dot, options) in config.acks.items():
             if key.startswith(prefix):
-                acceptance = acceptance_of(options, dot)
+                acceptance = msgspec.structs.replace(acceptance_of(options, dot), person=person(dot) or msgspec.UNSET)
                 if (term := self._picture.terms.here(key, options)) is not None:
                     acceptance = msgspec.structs.replace(acceptance, expires=term.expires)
                 found[key.removeprefix(prefix)] = acceptance

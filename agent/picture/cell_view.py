@@ -19,6 +19,7 @@ from store.codes.maps import IO_HANGS, SUSPENDED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
 from store.health.detail import read
 from store.health.matrix import CellState, Row, ShownCell
+from store.replica.person import plain_name
 
 _LAST_SECOND = 253_402_300_799
 """The end of the year 9999, the last that this text form can say."""
@@ -40,7 +41,8 @@ def acceptance_json(found: ToldAcceptance | None) -> dict[str, Any] | None:
     """The acceptance that is in force on a cell's node: the edit that says so, who wrote it, why, until when (None = for ever)."""
     if found is None or not found.id:
         return None
-    return {"id": found.id, "by": found.by, "reason": found.reason, "expires": iso(found.expires) if found.expires > 0 else None}
+    told = {"id": found.id, "by": found.by, "reason": found.reason, "expires": iso(found.expires) if found.expires > 0 else None}
+    return told | {"person": plain_name(found.person)} if found.person else told
 
 
 def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:

@@ -55,6 +55,7 @@ class ToldAcceptance(Detail, frozen=True):
     by: str = ""
     reason: str = ""
     expires: float = 0.0
+    person: str | UnsetType = UNSET
 
 
 class LastMap(LastKnown, frozen=True):

@@ -26,6 +26,7 @@ class Acceptance(msgspec.Struct, frozen=True):
     expires: float = 0.0
     reason: str = ""
     by: str = ""
+    person: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Baseline(msgspec.Struct, frozen=True):
@@ -65,7 +66,7 @@ class Baseline(msgspec.Struct, frozen=True):
         if found is None:
             return None
         expires = found.expires if isfinite(found.expires) else 0.0  # no cell may hold an infinite number
-        return ToldAcceptance(clean(found.id), clean(found.by), clean(found.reason), expires)
+        return ToldAcceptance(clean(found.id), clean(found.by), clean(found.reason), expires, found.person)
 
 
 def observe(baseline: Baseline, usable: Collection[str], now: float, window: float) -> Baseline:

@@ -281,12 +281,13 @@ class Upkeep:
         written: list[SignedEdit] = []
         for late in changes:
             covers = {key: [(d.actor, d.counter) for d in dots] for key, dots in late.covers.items()}
+            reason, person = late.told_by(self._state.identity.name)
             steps = [(late.changes, LATE, late.lamport)]
             if late.removed:
                 steps.insert(0, (dict.fromkeys(late.removed), CHANGE, 0))
             for values, kind, lamport in steps:
                 try:
-                    signed = self._authoring.seal(replica, values, late.wall, late.reason[:4096], kind, covers, lamport=lamport)
+                    signed = self._authoring.seal(replica, values, late.wall, reason[:4096], kind, covers, lamport=lamport, person=person)
                 except EditError as fault:
                     self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be written anew: {fault}")
                     break

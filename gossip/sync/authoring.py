@@ -24,8 +24,9 @@ from store.document import OVERRIDES, Options, is_config_key
 from store.limits import limit
 from store.replica.authors import CLUSTER_KEY
 from store.replica.clocks import ACTOR_BYTES, Actor, Vector
-from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, encode_body, frozen_changes, seal, session_actor
+from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, frozen_changes, seal, session_actor
 from store.replica.members import MemberState, Role
+from store.replica.person import body_with
 from store.replica.replica import Replica
 
 
@@ -161,7 +162,9 @@ class Authoring:
 
     def _made(self, event: LocalEdit, pending: Counter[Actor], nonce: bytes) -> SignedEdit:
         covers = {key: [(d.actor, d.counter) for d in dots] for key, dots in event.covers.items()} if event.kind == RESOLVE else {}
-        return self.seal(self._state.replica, event.changes, event.wall, event.reason, event.kind, covers, pending, nonce=nonce)
+        return self.seal(
+            self._state.replica, event.changes, event.wall, event.reason, event.kind, covers, pending, nonce=nonce, person=event.person
+        )
 
     def seal(
         self,
@@ -174,6 +177,7 @@ class Authoring:
         pending: Mapping[Actor, int] | None = None,
         lamport: int = 0,
         nonce: bytes | None = None,
+        person: str = "",
     ) -> SignedEdit:
         """A signed edit that follows all that the replica has, and this node's `pending` ones by actor. EditError beyond the limits.
 
@@ -199,7 +203,7 @@ class Authoring:
             identity=self._state.identity.actor if nonce else b"",
             nonce=nonce,
         )
-        body = encode_body(edit)
+        body = body_with(edit, person)
         return seal(edit, body, self._state.identity.sign(body))
 
 

@@ -203,6 +203,7 @@ class Change(Struct):
     action: str
     before_known: bool
     options: list[OptionChange]
+    name: str | None = None
 
 
 class Edit(Struct):
@@ -214,6 +215,7 @@ class Edit(Struct):
     keys: list[str]
     more_keys: int
     changes: list[Change]
+    person: str | None = None
 
 
 class History(Struct):

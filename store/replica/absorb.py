@@ -14,8 +14,10 @@ from store.document import Options
 from store.replica.clocks import Dot, covers
 from store.replica.edits import Edit, SignedEdit
 from store.replica.fold import replaces
+from store.replica.person import person_of
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import Snapshot
+from store.words import who
 
 
 class LateChange(NamedTuple):
@@ -33,6 +35,14 @@ class LateChange(NamedTuple):
     wall: float
     lamport: int
     original: Dot
+    author: str = ""
+    person: str | None = None
+
+    def told_by(self, node: str) -> tuple[str, str]:
+        """Reason and person of the edit that this node makes of it. Another node's user is none of its own, and stands in the reason."""
+        if self.person and node != self.author:
+            return self.reason.replace(f"late: {self.author}", f"late: {who(self.author, self.person)}", 1), ""
+        return self.reason, self.person or ""
 
 
 class Absorbed(NamedTuple):
@@ -125,7 +135,9 @@ def _late(old: Replica, new: Replica, edit: Edit, existed: Collection[str], writ
     if not changes:
         return None
     reason = f"late: {old.signed_by(edit)}" + (f": {edit.reason}" if edit.reason else "")
-    return LateChange(changes, named, reason, tuple(removed), edit.wall, edit.lamport, edit.dot)
+    return LateChange(
+        changes, named, reason, tuple(removed), edit.wall, edit.lamport, edit.dot, old.signed_by(edit), person_of(old.signed(edit.dot))
+    )
 
 
 def _stands(replica: Replica, key: str, dot: Dot) -> bool:

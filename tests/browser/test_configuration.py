@@ -475,7 +475,7 @@ def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], 
     option(two, "max-fds").fill("8192")
     save(two)
     saved(two)
-    expect(one.locator(".moved")).to_contain_text("was changed by n2")
+    expect(one.locator(".moved")).to_contain_text(re.compile("was changed by .+@n2"))
     assert typed.evaluate("element => element.isConnected && element.value") == "11"
     save(one)
     view = one.get_by_role("dialog")

@@ -113,7 +113,7 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any,
     table = card(page, A).locator("table")
     expect(table.locator("thead th")).to_have_count(3)
     heads = table.locator("thead th").all_inner_texts()
-    order = [re.search(r"at (n\d)", head)[1] for head in heads[1:]]  # type: ignore[index]
+    order = [re.search(r"by \S+@(n\d)", head)[1] for head in heads[1:]]  # type: ignore[index]
     assert sorted(order) == ["n1", "n2"] and "common ancestor" in heads[0]
     left, right = order.index("n1"), order.index("n2")
     told = rows(table)
@@ -129,7 +129,7 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any,
     accessible(page)
     screenshot(page, "conflicts")
     card(page, A).get_by_label("Reason").fill("agreed on the phone")
-    card(page, A).get_by_role("button", name=re.compile("written at n2")).click()
+    card(page, A).get_by_role("button", name=re.compile("written by .+@n2")).click()
     expect(page.locator(".conflict")).to_have_count(0)
     expect(page.get_by_text("No entry was changed on both sides.")).to_be_visible()
     assert options_of(nodes[0], LUN_A) == {"alias": "right", "min-paths": "1"}
@@ -203,7 +203,7 @@ def test_a_removal_is_a_value_too(tear: Any, visit: Any) -> None:
     expect(card(page, B).locator("table")).to_be_visible()
     told = rows(card(page, B).locator("table"))
     assert told["Entry"][0] == "there" and sorted(told["Entry"][1:]) == ["removed", "there"]
-    card(page, B).get_by_role("button", name=re.compile("written at n1")).click()
+    card(page, B).get_by_role("button", name=re.compile("written by .+@n1")).click()
     expect(page.locator(".conflict")).to_have_count(0)
     assert nodes[0].ask("GET", f"/v1/config/wwids/{LUN_B}").status == 404
 

@@ -12,7 +12,7 @@ from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
 from store.codes.maps import IO_HANGS, MERGED_LUNS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import TABLE
 
-LATER = re.compile(r"accepted by n1 until .+: port 2 is <b>being</b> replaced")
+LATER = re.compile(r"accepted by \S+@n1 until .+: port 2 is <b>being</b> replaced")
 
 
 def opened(page: Any, wwid: str) -> Any:

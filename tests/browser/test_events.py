@@ -5,6 +5,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlparse
 
 from agent.events.kinds import KINDS
+from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 
 HOSTILE = "<script>alert(1)</script> \u202egnp.exe " + "x" * 127
@@ -241,3 +242,36 @@ def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> 
         "(all) => Object.fromEntries(all.map((o) => [o.value, o.textContent]))"
     )
     assert set(KINDS) < set(labels) and all(labels.values())
+
+
+def test_an_edit_on_three_nodes_is_one_line_and_a_fault_keeps_its_own(cluster: Any, visit: Any, accessible: Any) -> None:
+    def apply(node: str, before: str, after: str, *codes: str) -> dict[str, Any]:
+        return {"kind": "apply", "node": node, "before": before, "after": after, "codes": codes}
+
+    edit = {"kind": "edit", **SAMPLES["edit"], "person": "<b>alice</b>"}
+    begun = [edit, *(apply(node, "in-sync", "pending") for node in ("n1", "n2", "n3"))]
+    events = [*begun, *(apply(node, "pending", "in-sync") for node in ("n1", "n2", "n3"))]
+    events += [*begun, apply("n1", "pending", "in-sync"), apply("n2", "pending", "failed", "x"), {"kind": "cell", **SAMPLES["cell"]}]
+    page = opened(visit, cluster.nodes[0], kept(len(events), lambda number: events[number - 1]))
+    lines, courses = page.locator(".event"), page.locator(".event summary")
+    assert lines.evaluate_all("(all) => all.map((line) => line.dataset.kind)") == ["cell", "apply", "edit", "edit"]
+    assert courses.all_inner_texts() == ["failed: n2 · being applied: n3 · 4 steps on the nodes", "6 steps on the nodes"]
+    courses.last.click()
+    assert "<b>alice</b>@n1 changed" in lines.last.inner_text() and lines.last.locator("li:visible").count() == 6
+    accessible(page)
+    page.get_by_label("Kind", exact=True).select_option("apply")
+    assert lines.count() == 11
+
+
+def test_the_line_of_an_edit_moves(calm: Any, visit: Any) -> None:
+    page = visit(calm, "#/events").page
+    page.wait_for_selector(".event")
+    calm.run("lun", "rm", LUN_B, "--reason", "moving")
+    try:
+        line = page.locator(".event:has-text('moving')")
+        line.locator("summary").click()
+        for node in ("n1", "n2", "n3"):
+            line.locator(f"li:has-text('on {node} is absent')").wait_for()
+    finally:
+        calm.run("lun", "add", LUN_B, "--alias", "vmpool-b")
+        wait_for("it is back", lambda: calm.get(f"/v1/luns/{LUN_B}")["state"] == "healthy")

@@ -47,7 +47,7 @@ def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, v
     n1, n2, _ = cluster.nodes
     page = visit(n2, "#/history").page
     first = change(n1, LUN_B, "before", no_path_retry="5")
-    page.wait_for_selector(".newest:has-text('LUN vmpool-b changed, by n1')")
+    page.wait_for_selector(".newest:has-text('LUN vmpool-b changed, by'):has-text('@n1')")
     opened(page, first)
     element = entry(page, first).element_handle()
     assert "in effect" in element.inner_text() and "before" in element.inner_text()
@@ -243,3 +243,14 @@ def test_a_difference_gives_both_texts_back(cluster: Any, visit: Any) -> None:
             assert {sign for sign, _ in lines} == {" "}
 
     both()
+
+
+def test_who_removed_a_lun_is_told_by_its_name(cluster: Any, visit: Any) -> None:
+    n1, n2, _ = cluster.nodes
+    n1.run("lun", "add", "360014050000000c00000000000000003", "--alias", "vm-03")
+    n1.run("lun", "rm", "vm-03")
+    who = f"{n1.get('/v1/whoami')['user']}@n1"
+    page = visit(n2, "#/history").page
+    page.wait_for_selector(f".entry:has-text('LUN vm-03 removed') .author:text-is('{who}')")
+    told = n2.run("config", "history", "vm-03").stdout
+    assert who in told and "(vm-03) removed" in told

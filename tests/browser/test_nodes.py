@@ -31,6 +31,11 @@ def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, access
     n1, n2, _ = cluster.nodes
     page = visit(n1, "#/nodes?node=n2").page
     found = opened_map(page, "n2", "vmpool-a")
+    key = node(page, "n2").get_by_text("Public key")
+    key.wait_for(state="attached")
+    assert not key.is_visible()
+    node(page, "n2").get_by_text("Technical details").click()
+    assert key.is_visible()
     assert found.locator("h3").all_inner_texts() == ["queueing: for a bounded time", "Path group 1", "Path group 2"]
     line = found.locator(".path", has=page.locator(".dev:text-is('sda')")).element_handle()
     transport, _, ends = path_id(n2, 1).partition(":")
@@ -139,7 +144,7 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
         assert "last known: healthy" in found.locator(".map-state").inner_text() and "2 of 2" not in found.inner_text()
         assert found.locator(".path .state").all_inner_texts() == ["last known: active"] * 2
         assert found.locator(".path[data-state=active]").count() == 0
-        facts = node(page, "n3").locator(".facts").inner_text()
+        facts = node(page, "n3").locator(".facts").first.inner_text()
         assert "unknown (last: in sync · " in facts and "unknown (last: running)" in facts
         assert "2 online" in page.locator(".nodes .panel-head").inner_text()
         accessible(page)
@@ -173,7 +178,9 @@ def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: An
     assert words("n2") == ["unknown (last: running)", "unknown (last: in sync)"]
     assert words("n3")[1] == "unknown (last: failed" and words("n4") == ["unknown", "unknown"]
     assert node(page, "n3").locator(".problems li").get_attribute("data-state") == "unknown"
-    expect(node(page, "n3").locator(".facts")).to_contain_text("yes, but nothing is heard of it")  # the members are asked for by themselves
+    expect(node(page, "n3").locator(".facts").first).to_contain_text(
+        "yes, but nothing is heard of it"
+    )  # the members are asked for by themselves
     assert node(page, "n1").locator("> .opener .labelled > .state[data-state=unknown]").count() == 0
     accessible(page)
 

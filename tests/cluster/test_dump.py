@@ -14,6 +14,7 @@ import msgspec
 import pytest
 
 from agent import __version__
+from agent.access.name_service import user_name
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, write_luns
 from scripts.reference.dump import Dump
@@ -71,4 +72,4 @@ def test_the_five_questions(node: Node, tmp_path: Path) -> None:
     [wall] = [edit["wall"] for edit in dump["history"]["edits"] if edit["reason"] == "ticket 4711"]
     for days in range(3):
         dump["status"]["generated"] = f"{datetime.fromisoformat(wall) + timedelta(days):%Y-%m-%dT%H:%M:%SZ}"
-        assert (f"{wall} n2: wwid/{LUN_A} (ticket 4711)\n" in answer(yesterday)) == (days == 1)
+        assert (f"{wall} {user_name(os.geteuid())}@n2: wwid/{LUN_A} (ticket 4711)\n" in answer(yesterday)) == (days == 1)

@@ -171,6 +171,7 @@ def examples(scribe: Any) -> list[Event]:
     dot = Dot(scribe.actor("n1"), 1)
     return [
         Tick(),
+        LocalEdit(2, {"k": None}, 5.5, person="alice"),
         LocalEdit(1, {"k": {"v": "1"}, "l": None}, 5.5, "why", RESOLVE, {"k": (dot,)}, more=True),
         LocalSnapshot((Cell("k", "a", "healthy", ("r",), {"d": [1, {"e": None}]}, {"m": 2}, 7.0),)),
         Committed(batch),

@@ -18,6 +18,7 @@ from apply.options.written import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.replica.clocks import Vector, meet
+from store.replica.person import person_of
 
 
 class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
@@ -42,6 +43,7 @@ async def get_conflicts(node: Node, _: Request) -> Response:
                 "dot": str(s.dot),
                 "lamport": s.lamport,
                 "author": s.author,
+                "person": person_of(replica.signed(s.dot)),
                 "wall": iso(s.wall),
                 "reason": s.reason,
                 "value": None if s.value is None else dict(s.value),

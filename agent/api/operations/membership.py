@@ -81,7 +81,8 @@ async def put_maintenance(node: Node, request: Request) -> Response:
     body, name, dry_run = await body_as(request, MaintenanceBody), request.path_params["name"], flag(request, "dry_run")
     dot = await node.members.set_maintenance(name, body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run)
     found = node.picture.maintenance().get(name)
-    return json_response({"name": name, "maintenance": found and found.json(), "edit": str(dot) if dot else None, "dry_run": dry_run})
+    told = found and node.members.maintenance_json(name, found)
+    return json_response({"name": name, "maintenance": told, "edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
 async def get_reach(node: Node, _: Request) -> Response:

@@ -32,7 +32,7 @@ from agent.cli.writes import (
 from agent.cli.writes import OVERRIDES as OVERRIDES_PATH
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.words import bare
+from store.words import bare, who
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 
@@ -189,7 +189,7 @@ def _lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
     for number, sibling in enumerate(conflict["siblings"], start=1):
         applied = console.paint("  applied", "healthy") if sibling.get("winner") else ""
         reason = f': "{one_line(str(sibling["reason"]))}"' if sibling.get("reason") else ""
-        author = printable(str(sibling.get("author") or "?"))
+        author = printable(who(sibling.get("author") or "?", sibling.get("person")))
         lines.append(f"  {number}  {edit_text(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{reason}{applied}")
         lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
         if sibling.get("winner") and conflict.get("why_applied"):

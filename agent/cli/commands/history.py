@@ -14,6 +14,7 @@ from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import MISSING, Cell, Painted, age_text, aligned, one_line, printable, text_of
 from agent.cli.writes import Write, edit_text, guarding, report, told_first, write_options
+from store.words import who
 
 HISTORY = "/v1/history"
 ROLLOUT = "/v1/rollout"
@@ -42,8 +43,9 @@ _ROLLOUT_ROLES = {
 def history(console: Console, key: str | None, limit: int) -> None:
     """Show who changed what and why, newest first; of one entry if KEY is given.
 
-    KEY is an entry (`defaults`, `overrides`, `wwid/…`, `storage/…`), a WWID, a storage or a LUN's alias. What a value was before
-    an edit is left out where this node no longer knows it. -v shows every change of every edit, members' keys too.
+    KEY is an entry (`defaults`, `overrides`, `wwid/…`, `storage/…`), a WWID, a storage or a LUN's alias, also a former one.
+    What a value was before an edit is left out where this node no longer knows it.
+    -v shows every change of every edit, members' keys too.
 
     \b
     Examples:
@@ -149,7 +151,7 @@ def _lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
     if entry.get("kind") != "change" and not entry.get("late"):
         marks.append(printable(str(entry.get("kind"))))
     reason = f': "{one_line(str(entry["reason"]))}"' if entry.get("reason") else ""
-    author = printable(str(entry.get("author") or "?"))
+    author = printable(who(entry.get("author") or "?", entry.get("person")))
     head = f"{console.paint(edit_text(entry['edit']), 'bold')}  {entry.get('wall') or '?'}  {author}{reason}  {', '.join(marks)}"
     lines = [line for change in entry.get("changes") or () for line in _change_lines(change, verbose=console.verbose)]
     if entry.get("more_keys"):
@@ -170,6 +172,8 @@ def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
         options = [option for option in options if option.get("option") in _OF_MEMBERS]
     texts = [option for option in options if any("\n" in str(option.get(side) or "") for side in ("before", "after"))]
     short = [_option_text(option) for option in options if option not in texts]
+    if change.get("name") and (action == "removed" or all(option.get("option") != "alias" for option in options)):
+        key += f" ({one_line(str(change['name']))})"
     if action == "removed" and not texts:
         yield f"{key} removed{unknown}"
         return
@@ -219,7 +223,7 @@ def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
         console.table(header, [(str(body["edit"]), *(text_of(node.get(name)) for name in header[1:])) for node in body["nodes"]])
         return
     reason = f': "{one_line(str(body["reason"]))}"' if body.get("reason") else ""
-    author = f"  {printable(str(body['author']))}, {body.get('wall')}" if body.get("author") else ""
+    author = f"  {printable(who(body['author'], body.get('person')))}, {body.get('wall')}" if body.get("author") else ""
     console.lines([f"edit {edit_text(body['edit'])}{author}{reason}"])
     console.lines(aligned(("NODE", "STATE", "HEARD", "AGE", "WHY"), [_row(node) for node in body["nodes"]], color=console.colors))
 

@@ -12,6 +12,7 @@ from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, short, text_of
 from agent.cli.writes import Duration, Write, check_digest, unless_done, write_options
 from store.errors import PathmeshError
+from store.words import who
 
 TOKENS = "/v1/members/tokens"
 LEVEL = "/v1/cluster/level"
@@ -40,7 +41,9 @@ def list_members(console: Console) -> None:
     rows: list[list[Cell]] = []
     for entry in body["members"]:
         state, liveness = str(entry.get("state", "unknown")), text_of(entry.get("liveness"))
-        label = Worded(f"{state} (maintenance)", state) if entry.get("maintenance") else state
+        away = entry.get("maintenance") or {}
+        by = f" by {who(away['author'], away.get('person'))}" if away.get("author") else ""
+        label = Worded(f"{state} (maintenance{by})", state) if away else state
         actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
         rows.append(
             [

@@ -104,6 +104,7 @@ def test_failed_paths_are_named_as_lost_ones_are(run: Run, fake_agent: Any) -> N
     ("changes", "words"),
     [
         ({}, "accepted by n3 until 2026-07-10T00:00:00Z: new switch, port 2"),
+        ({"expires": None, "person": "alice"}, "accepted by alice@n3: new switch, port 2"),
         ({"expires": None}, "accepted by n3: new switch, port 2"),
         ({"expires": None, "reason": "", "by": ""}, "accepted by ?"),
     ],

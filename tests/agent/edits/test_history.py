@@ -104,8 +104,8 @@ async def test_a_list_of_one_section_takes_its_key_its_wwid_and_its_alias(memory
     assert len(await listed(history, KEY)) == 2 and len(await listed(history, A)) == 2
     assert len(await listed(history, "n1")) == 1, "a member"
     with pytest.raises(UsageError) as caught:
-        await history.page("vmpool", 50)
-    assert caught.value.code == "not-found" and "vmpool" in caught.value.message
+        await history.page("never", 50)
+    assert caught.value.code == "not-found" and "never" in caught.value.message
 
 
 async def test_a_long_list_comes_in_pages_without_overlap(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -456,3 +456,12 @@ async def test_a_write_that_comes_between_the_question_and_the_revert_is_seen(me
     with pytest.raises(ChangedSince) as caught:
         await undoing
     assert caught.value.edit == str(newer)
+
+
+async def test_a_removed_lun_keeps_its_name_and_is_found_by_it(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    luns = {f"wwid/{B[:-2]}{n:02}": {"alias": f"vm-{n:02}"} for n in range(40)}
+    await write(node, luns)
+    await write(node, dict.fromkeys(luns))
+    found = [entry["changes"][-1] for entry in await listed(history_of(node), "vm-39")]
+    assert [(change["name"], change["action"]) for change in found] == [("vm-39", "removed"), ("vm-39", "added")]

@@ -8,6 +8,7 @@ import { textValue } from "../configuration/values.js";
 import { attr, button, fill, freshId, h, keyed, named, text } from "../dom.js";
 import { diffLines, diffView } from "../history/diff.js";
 import { keyName } from "../history/keys.js";
+import { who } from "../history/who.js";
 import { t, time } from "../strings.js";
 import { begin, optionsOf } from "./choice.js";
 
@@ -117,11 +118,11 @@ export class Card {
 
   #paintHead(element, { sibling }) {
     const [author, effect, when, why, take] = element.children;
-    text(author, t("conflicts.at", { node: sibling.author }));
+    text(author, t("conflicts.at", { who: who(sibling) }));
     effect.hidden = !sibling.winner;
     text(when, time(sibling.wall));
     text(why, sibling.reason ? t("conflicts.because", { reason: sibling.reason }) : "");
-    attr(take, "aria-label", t("conflicts.take-of", { node: sibling.author, when: time(sibling.wall) }));
+    attr(take, "aria-label", t("conflicts.take-of", { who: who(sibling), when: time(sibling.wall) }));
     take.hidden = this.locked || this.#merge !== null || this.#ended;
     take.disabled = this.#busy;
     element.classList.toggle("winner", sibling.winner);
@@ -137,7 +138,7 @@ export class Card {
       const nothing = value === null ? t("conflicts.not-known") : value === "" ? (absent ? "–" : t("configuration.not-set")) : null;
       const content = nothing ?? (name === "" ? words[value] : value);
       cell.classList.toggle("differs", this.key !== OVERRIDES && sibling !== null && before !== null && value !== before);
-      attr(cell, "data-column", sibling === null ? t("conflicts.ancestor") : t("conflicts.at", { node: sibling.author }));
+      attr(cell, "data-column", sibling === null ? t("conflicts.ancestor") : t("conflicts.at", { who: who(sibling) }));
       const key = JSON.stringify([content, before]);
       if (cell.dataset.said === key) return;
       cell.dataset.said = key;
@@ -243,7 +244,7 @@ export class Card {
     const [first, ...others] = siblings;
     let merged = first.value?.text ?? "";
     for (const other of others) {
-      merged = mergeText(base, merged, other.value?.text ?? "", { mine: t("conflicts.at", { node: first.author }), theirs: t("conflicts.at", { node: other.author }) }).text;
+      merged = mergeText(base, merged, other.value?.text ?? "", { mine: t("conflicts.at", { who: who(first) }), theirs: t("conflicts.at", { who: who(other) }) }).text;
     }
     const editor = new Editor({ label: t("conflicts.merge-text"), changed: () => this.#lint(editor) });
     editor.value = merged;

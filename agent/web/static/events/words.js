@@ -2,11 +2,13 @@
 // that lacks something, is told by its message, as its agent wrote it.
 
 import { keyName } from "../history/keys.js";
+import { who } from "../history/who.js";
 import { stateWord } from "../multipath/cells.js";
-import { codeText, kindName, language, number, t, tOr } from "../strings.js";
+import { codeText, compare, kindName, language, number, t, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 
 const PATHS_SAID = 4;
+const NODES_SAID = 4;
 const KEYS_SAID = 3;
 
 /** An event as `{words, ours}`: its text, and whether it is in the page's language. `names` gives the names of LUNs. */
@@ -14,6 +16,13 @@ export function wordsOf(event, names) {
   const [form, say] = Object.hasOwn(SAYINGS, event.kind) ? SAYINGS[event.kind] : [{}, sentence];
   const words = Object.entries(form).every(([name, is]) => is(event[name])) ? say(event, names) : null;
   return { words: words ?? String(event.message ?? ""), ours: words !== null };
+}
+
+/** Where an edit's course has come: the nodes that are not through, and the steps. Those that are stay unnamed: a quick apply leaves no event. */
+export function courseWords({ nodes, steps }) {
+  const having = (state) => [...nodes.keys()].filter((node) => nodes.get(node) === state).sort(compare);
+  const states = [...new Set(nodes.values())].filter((state) => state !== "in-sync").sort().map((state) => `${applyWord(state)}: ${listed(having(state), NODES_SAID)}`);
+  return [...states, t("events.steps", { n: steps.length })].join(" · ");
 }
 
 /** What the agent's table says of an event's kind, with the event's members in it; null if it says nothing, or the event lacks one. */
@@ -63,9 +72,9 @@ function resource({ resource_kind: kind, id }, names) {
 }
 
 function edit(key) {
-  return [{ author: word, keys: texts, more_keys: count, reason: word }, ({ author, keys, more_keys: more, reason }, names) => {
+  return [{ author: word, keys: texts, more_keys: count, reason: word }, ({ author, person, keys, more_keys: more, reason }, names) => {
     const what = listed(keys.map((each) => keyName(each, names)), KEYS_SAID, keys.length + more);
-    return t(key, { author, what }) + (reason && `: ${reason}`);
+    return t(key, { author: who({ author, person }), what }) + (reason && `: ${reason}`);
   }];
 }
 

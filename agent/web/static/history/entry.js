@@ -5,12 +5,26 @@ import { attr, button, fill, freshId, h, keyed, mark, named, text } from "../dom
 import { serially } from "../live.js";
 import { t, time, tOr } from "../strings.js";
 import { diffView, optionLines } from "./diff.js";
-import { actionWord, keyName, revertible, short, summary } from "./keys.js";
+import { actionWord, changeName, revertible, short, summary } from "./keys.js";
 import { revert } from "./revert.js";
 import { Rollout } from "./rollout.js";
+import { who } from "./who.js";
 
 /** The look of what became of an edit. */
 const LOOK = { applied: "healthy", conflict: "degraded", superseded: "absent", partial: "absent", void: "absent" };
+/** What is shown of a member without asking. */
+const OF_MEMBERS = ["state", "role", "endpoint", "evicted"];
+
+/** What a change did to each option; a member's keys and actor are folded away. */
+function optionsView({ key, options }) {
+  if (!options.length) return h("p", { class: "muted" }, t("history.no-options"));
+  const away = key.startsWith("member/") ? options.filter(({ option }) => !OF_MEMBERS.includes(option)) : [];
+  const plain = options.filter((option) => !away.includes(option));
+  return [
+    plain.length ? diffView(optionLines(plain)) : null,
+    away.length ? h("details", { class: "folded" }, h("summary", {}, t("nodes.technical")), diffView(optionLines(away))) : null,
+  ];
+}
 
 export class Entry {
   #app;
@@ -98,7 +112,7 @@ export class Entry {
     text(this.state.lastElementChild, tOr(`history.state.${entry.state}`, entry.state));
     attr(this.state, "title", tOr(`history.state-why.${entry.state}`, "") || null);
     this.late.hidden = !entry.late;
-    text(this.author, entry.author);
+    text(this.author, who(entry));
     text(this.when, time(entry.wall));
     attr(this.when, "datetime", entry.wall);
     if (moved && this.open) this.#load();
@@ -108,8 +122,8 @@ export class Entry {
     const entry = this.#whole ?? this.#entry;
     this.undo.hidden = this.#app.me?.may_write === false || entry.state === "void" || !revertible(entry.keys);
     const facts = [
-      ["edit", t("history.edit"), h("code", {}, entry.edit)],
-      ["author", t("history.author"), named(entry.author)],
+      ["edit", t("history.edit"), h("code", { title: entry.edit }, short(entry.edit))],
+      ["author", t("history.author"), named(who(entry))],
       ["wall", t("history.wall"), time(entry.wall)],
     ];
     if (entry.kind !== "change") facts.push(["kind", t("history.kind"), named(tOr(`history.kind.${entry.kind}`, entry.kind))]);
@@ -122,18 +136,18 @@ export class Entry {
     keyed(this.changes, entry.changes, ({ key }) => key,
       () => h("section", { class: "change" }, h("header", {}, h("h2"), h("span", { class: "muted" })), h("div")),
       (element, change) => {
-        const said = JSON.stringify(change) + keyName(change.key, this.#names);
+        const said = JSON.stringify(change) + changeName(change, this.#names);
         if (element.dataset.said === said) return;
         element.dataset.said = said;
         const [header, body] = element.children;
-        fill(header.firstElementChild, named(keyName(change.key, this.#names)));
+        fill(header.firstElementChild, named(changeName(change, this.#names)));
         attr(header.firstElementChild, "title", change.key);
         const words = [actionWord(change.key, change.action)];
         if (change.state !== "applied" && change.state !== entry.state) words.push(tOr(`history.state.${change.state}`, change.state));
         if (change.state === "conflict") words.push(t(change.winner ? "history.winner" : "history.loser"));
         if (!change.before_known) words.push(t("history.before-unknown"));
         text(header.lastElementChild, words.join(" · "));
-        fill(body, change.options.length ? diffView(optionLines(change.options)) : h("p", { class: "muted" }, t("history.no-options")));
+        fill(body, optionsView(change));
       });
   }
 

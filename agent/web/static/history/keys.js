@@ -19,6 +19,11 @@ export function keyName(key, names) {
   return t(`history.key.${prefix}`, { id: prefix === "wwid/" ? names.of(id) : prefix === "ack/" ? pathsOf(id, names) : id });
 }
 
+/** The same of an edit's change: a LUN that it removed, or that has no name now, is called as it was then. */
+export function changeName({ key, name, action }, names) {
+  return keyName(key, { of: (wwid) => (name && (action === "removed" || names.of(wwid) === wwid) ? name : names.of(wwid)) });
+}
+
 /** The node and the LUN whose paths were accepted. */
 function pathsOf(id, names) {
   const slash = id.indexOf("/");
@@ -33,7 +38,7 @@ export function actionWord(key, action) {
 
 /** An edit's changes in a line. */
 export function summary({ changes, more_keys: more }, names) {
-  const said = changes.slice(0, KEYS_SAID).map(({ key, action }) => `${keyName(key, names)} ${actionWord(key, action)}`);
+  const said = changes.slice(0, KEYS_SAID).map((change) => `${changeName(change, names)} ${actionWord(change.key, change.action)}`);
   const left = changes.length - said.length + more;
   if (left > 0) said.push(t("history.more-keys", { n: left }));
   return said.join(", ");

@@ -20,7 +20,7 @@ export function queueingText({ queueing }) {
 /** Who accepted the paths, until when and why; empty if nobody did. */
 export function acceptedText({ acked }) {
   if (!acked) return "";
-  const by = acked.by || "?";
+  const by = [acked.person, acked.by || "?"].filter(Boolean).join("@");
   const who = acked.expires ? t("multipath.accepted-until", { by, until: time(acked.expires) }) : t("multipath.accepted-by", { by });
   return acked.reason ? `${who}: ${acked.reason}` : who;
 }

@@ -37,7 +37,9 @@ export class NodeCard {
     this.errors = h("ul", { class: "problems", "aria-label": t("nodes.errors"), hidden: true });
     this.maintenance = new Maintenance(app, name);
     this.facts = h("dl", { class: "facts" });
-    this.detail = h("div", { class: "opened", id, hidden: true }, this.maintenance.element, this.errors, this.facts);
+    this.technical = h("dl", { class: "facts" });
+    this.detail = h("div", { class: "opened", id, hidden: true }, this.maintenance.element, this.errors, this.facts,
+      h("details", { class: "folded" }, h("summary", {}, t("nodes.technical")), this.technical));
     this.element = h("li", { class: "node", "data-node": name }, this.opener, this.detail);
   }
 
@@ -124,17 +126,23 @@ export class NodeCard {
       facts.push(["connected", t("nodes.fact.connected"), t(!member.connected ? "nodes.no" : isHeard(node) ? "nodes.yes" : "nodes.silent")]);
       facts.push(["endpoints", t("nodes.fact.endpoints"), member.endpoints.map((endpoint) => named(endpoint, { class: "mono" }))]);
     }
-    if (this.#level !== null) facts.push(["level", t("nodes.fact.level"), number(this.#level)]);
+    const technical = [];
+    if (this.#level !== null) technical.push(["level", t("nodes.fact.level"), number(this.#level)]);
     if (member !== null) {
-      facts.push(["key", t("nodes.fact.key"), h("code", {}, member.public_key)]);
-      facts.push(["actor", t("nodes.fact.actor"), h("code", {}, member.actor)]);
+      technical.push(["key", t("nodes.fact.key"), h("code", {}, member.public_key)]);
+      technical.push(["actor", t("nodes.fact.actor"), h("code", {}, member.actor)]);
     }
-    keyed(this.facts, facts, ([key]) => key, ([, name]) => h("div", {}, h("dt", {}, name), h("dd")), (element, [, , content]) => {
-      const now = [content].flat().map((part) => part.textContent ?? part).join(" ");
-      if (element.dataset.said !== now) fill(element.lastElementChild, content);
-      element.dataset.said = now;
-    });
+    paintFacts(this.facts, facts);
+    paintFacts(this.technical, technical);
   }
+}
+
+function paintFacts(list, facts) {
+  keyed(list, facts, ([key]) => key, ([, name]) => h("div", {}, h("dt", {}, name), h("dd")), (element, [, , content]) => {
+    const now = [content].flat().map((part) => part.textContent ?? part).join(" ");
+    if (element.dataset.said !== now) fill(element.lastElementChild, content);
+    element.dataset.said = now;
+  });
 }
 
 /** Whether what the node said of itself holds now: it does no longer once it may be away. */

@@ -2,6 +2,7 @@
 
 import { segment, write } from "../api.js";
 import { attr, dialog, freshId, h, text } from "../dom.js";
+import { who } from "../history/who.js";
 import { t, time } from "../strings.js";
 
 const HOUR = 3600;
@@ -22,7 +23,7 @@ export class Maintenance {
     this.element = h("div", { class: "maintenance" }, this.toggle, h("span", { id: label }, t("nodes.maintenance")), this.said);
   }
 
-  /** `maintenance`: `{reason, since, expires}` or null; `member` is null for one that has gone. */
+  /** `maintenance`: `{reason, since, expires, author, person}` or null; `member` is null for one that has gone. */
   update(member) {
     this.#present = member?.maintenance ?? null;
     attr(this.toggle, "aria-checked", this.#present ? "true" : "false");
@@ -67,5 +68,6 @@ export class Maintenance {
 export function maintenanceText(maintenance) {
   if (!maintenance) return "";
   const until = maintenance.expires ? t("nodes.maintenance.until", { until: time(maintenance.expires) }) : t("nodes.maintenance.no-end");
-  return [t("nodes.maintenance.since", { since: time(maintenance.since) }), until, maintenance.reason].filter(Boolean).join(" · ");
+  const by = maintenance.author && t("nodes.maintenance.by", { who: who(maintenance) });
+  return [by, t("nodes.maintenance.since", { since: time(maintenance.since) }), until, maintenance.reason].filter(Boolean).join(" · ");
 }

@@ -12,6 +12,7 @@ import { sure, writesOf } from "../configuration/saving.js";
 import { Storages } from "../configuration/storages.js";
 import { askSections, askText } from "../configuration/three_way.js";
 import { attr, dialog, h, text } from "../dom.js";
+import { who } from "../history/who.js";
 import { keyName } from "../history/keys.js";
 import { serially } from "../live.js";
 import { Matrix } from "../multipath/rows.js";
@@ -118,7 +119,7 @@ class Configuration {
     draft.on("changed", () => this.#edited());
     matrix.on("changed", () => this.#visible && this.#part === "luns" && this.#parts.luns.refresh());
     for (const kind of EVENTS) app.live.on(kind, this.load);
-    app.live.on("edit", ({ author }) => (this.#by = author));
+    app.live.on("edit", (edit) => (this.#by = who(edit)));
     app.conflicts.on("changed", () => this.#update());
     for (const kind of ["state", "me"]) app.live.on(kind, () => this.#update());
     matrix.load();

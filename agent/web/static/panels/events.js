@@ -1,9 +1,10 @@
 // Events: what happened, newest first, as it happens; by kind, node, object and text.
 
 import { attr, button, freshId, h, keyed, named, text, visible } from "../dom.js";
+import { courses, folded } from "../events/fold.js";
 import { EventLog } from "../events/log.js";
 import { filters, fits, formatQuery, GROUPS, lookOf, nodeOf, objectsOf, parseQuery } from "../events/query.js";
-import { wordsOf } from "../events/words.js";
+import { courseWords, wordsOf } from "../events/words.js";
 import { keyName, short } from "../history/keys.js";
 import { lunNames } from "../names.js";
 import { compare, kindName, number, t, time, tOr } from "../strings.js";
@@ -148,9 +149,14 @@ class Events {
     const all = this.#log.list();
     const fit = fits(this.#query, (wwid) => this.#names.of(wwid), (event) => wordsOf(event, this.#names).words);
     const found = all.filter(fit);
-    const shown = this.#held === null ? found : found.filter(({ cursor }) => cursor <= this.#held);
-    const waiting = found.length - shown.length;
-    keyed(this.list, shown.slice(0, this.#shown), ({ cursor }) => cursor, (event) => this.#line(event), (line, event) => this.#name(line, event));
+    const due = ({ cursor }) => this.#held === null || cursor <= this.#held;
+    const ofEdits = courses(all.filter(due));
+    const shown = folded(found.filter(due), ofEdits);
+    const waiting = found.filter((event) => !due(event)).length;
+    keyed(this.list, shown.slice(0, this.#shown), ({ cursor }) => cursor, (event) => this.#line(event), (line, event) => {
+      this.#name(line, event);
+      this.#course(line, ofEdits.get(event.cursor));
+    });
     this.list.hidden = shown.length === 0;
     this.empty.hidden = shown.length > 0;
     text(this.empty, t(this.#log.reading ? "events.searching" : filters(this.#query) ? "events.none-fits" : "events.none"));
@@ -171,7 +177,7 @@ class Events {
     keyed(this.objects, [...names].sort(compare), (name) => name, (name) => h("option", { value: name }));
   }
 
-  /** An event never changes, so its line does not, but for what the things that it is about are called. */
+  /** An event never changes, so its line does not, but for what the things that it is about are called, and an edit's course. */
   #line(event) {
     const look = lookOf(event);
     const node = nodeOf(event);
@@ -179,9 +185,18 @@ class Events {
     return h("li", { class: "event", "data-cursor": event.cursor, "data-kind": event.kind },
       h("time", { class: "when muted", datetime: event.at, title: event.at }, time(event.at)),
       h("span", { class: "state event-kind", "data-state": look }, h("span", { class: "mark", "data-state": look, "aria-hidden": "true" }), named(kindName(event.kind))),
-      h("span", { class: "event-what" }, named("", { title: visible(event.message ?? "") })),
+      h("div", { class: "event-what" }, named("", { title: visible(event.message ?? "") })),
       h("span", { class: "event-links" }, node ? this.#link("nodes", { node }, node) : null, objects.slice(0, LINKS).map((object) => this.#objectLink(object)),
         objects.length > LINKS || event.more_keys > 0 ? h("span", { class: "muted" }, `+${number(Math.max(0, objects.length - LINKS) + (event.more_keys ?? 0))}`) : null));
+  }
+
+  /** What followed from an edit, below its words. */
+  #course(line, course) {
+    if (!course?.steps.length) return;
+    const what = line.querySelector(".event-what");
+    const [summary, steps] = (what.querySelector("details") ?? what.appendChild(h("details", { class: "folded" }, h("summary"), h("ol")))).children;
+    text(summary, courseWords(course));
+    keyed(steps, [...course.steps].sort((a, b) => a.cursor - b.cursor), ({ cursor }) => cursor, () => h("li"), (item, step) => text(item, `${time(step.at)} ${wordsOf(step, this.#names).words}`));
   }
 
   #objectLink({ type, id }) {

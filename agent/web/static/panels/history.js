@@ -5,6 +5,7 @@ import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
 import { Entry } from "../history/entry.js";
 import { forHosts, keyName, short, summary } from "../history/keys.js";
 import { Rollout } from "../history/rollout.js";
+import { who } from "../history/who.js";
 import { paced, serially } from "../live.js";
 import { lunNames } from "../names.js";
 import { compare, t, time } from "../strings.js";
@@ -128,8 +129,8 @@ class History {
 
   #fits(entry) {
     if (!this.#words || entry.edit === this.#linked) return true;
-    const { edit, author, reason, keys, wall } = entry;
-    const hay = [edit, author, reason, summary(entry, this.#names), ...keys, wall, time(wall)].join("\n").toLowerCase();
+    const { edit, reason, keys, wall, changes } = entry;
+    const hay = [edit, who(entry), reason, ...changes.map(({ name }) => name), summary(entry, this.#names), ...keys, wall, time(wall)].join("\n").toLowerCase();
     return this.#words.split(/\s+/).every((word) => hay.includes(word));
   }
 
@@ -236,7 +237,7 @@ class History {
     if (found === undefined) return;
     this.newest.edit = found.edit;
     attr(this.newestWhat, "href", this.#app.address("history", { edit: found.edit }));
-    text(this.newestWhat, t("history.newest-what", { what: summary(found, this.#names), author: found.author, edit: short(found.edit) }));
+    text(this.newestWhat, t("history.newest-what", { what: summary(found, this.#names), author: who(found), edit: short(found.edit) }));
   }
 
   #toggle(edit, open) {

@@ -43,7 +43,7 @@ def test_conflicts_show_every_value_with_its_author(torn: Any) -> None:
     assert {(s["author"], (s["value"] or {}).get("alias")) for s in siblings} == {("n1", "one"), ("n2", "two"), ("n3", None)}
     assert sum(s["winner"] for s in siblings) == 1 and found[1]["why_applied"]
     for s in siblings:
-        assert s.keys() == {"dot", "lamport", "author", "wall", "reason", "value", "winner"}
+        assert s.keys() == {"dot", "lamport", "author", "person", "wall", "reason", "value", "winner"}
         assert s["wall"] == "2023-11-14T22:13:20Z" and s["reason"] == f"by {s['author']}"
     status = torn.get("/v1/status")["config"]
     assert status["conflicts"] == 2

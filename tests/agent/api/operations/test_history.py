@@ -47,7 +47,7 @@ def test_history_tells_the_edits_newest_first(torn: Any) -> None:
     assert body.keys() == {"key", "edits", "next"} and body["key"] is None and body["next"] is None
     for entry in body["edits"]:
         assert entry.keys() == {
-            "edit", "kind", "author", "wall", "reason", "state", "late", "keys", "more_keys", "changes", "concurrent_with",
+            "edit", "kind", "author", "person", "wall", "reason", "state", "late", "keys", "more_keys", "changes", "concurrent_with",
         }  # fmt: skip
     mine = torn.get(f"/v1/history?key={A}")["edits"]
     assert [e["state"] for e in mine] == ["conflict", "conflict", "superseded"]

@@ -1,11 +1,13 @@
 """One LUN, LUNs that nobody has allowed, and which paths are expected."""
 
+import os
 import time
 from typing import Any
 from urllib.parse import quote
 
 import pytest
 
+from agent.access.name_service import user_name
 from scripts.cluster.nodes import wait_for
 from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, VISIBLE_LUNS, Cell
 
@@ -58,7 +60,7 @@ def test_accepting_makes_the_present_paths_the_expected_ones(hosted: Any) -> Non
     assert answer.json["accepted"] == [{"node": "n1", "paths": ["fc:0x2100000e1e000101>0x50014380242b0101"], "given_up": gone}]
     wait_for("it reads healthy", lambda: hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]["state"] == "healthy")
     assert hosted.get("/v1/dump")["acks"][f"ack/n1/{A}"]["reason"] == "taken out"
-    acked = {"id": answer.json["edit"], "by": "n1", "reason": "taken out", "expires": None}
+    acked = {"id": answer.json["edit"], "by": "n1", "person": user_name(os.geteuid()), "reason": "taken out", "expires": None}
     [row] = hosted.get(f"/v1/matrix?resource={A}")["resources"]
     assert hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]["acked"] == row["nodes"]["n1"]["acked"] == acked
     hosted.ask_host("add path sdb")
