@@ -4,6 +4,7 @@ import json
 
 from agent.events.kinds import KINDS
 from agent.web.files import File, file_of, load_files
+from agent.web.icons import counting_icons
 from store.codes.table import TABLE
 
 CODES, EVENTS = "strings/codes.js", "strings/events.js"
@@ -12,7 +13,8 @@ CODES, EVENTS = "strings/codes.js", "strings/events.js"
 def page_files() -> dict[str, File]:
     """All files of the page by their path."""
     made = {CODES: _codes(), EVENTS: _events()}
-    return {**load_files(), **{name: file_of(".js", text.encode()) for name, text in made.items()}}
+    icons = {name: file_of(".svg", text.encode()) for name, text in counting_icons().items()}
+    return {**load_files(), **icons, **{name: file_of(".js", text.encode()) for name, text in made.items()}}
 
 
 def _codes() -> str:

@@ -14,7 +14,7 @@ from pathlib import Path
 from scripts.benchmarks.rig import say
 from scripts.benchmarks.table import Row, rows_json, table
 
-NAMES = ("edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "spread", "memory", "parse", "web")
+NAMES = ("edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "spread", "memory", "parse", "web", "churn")
 ONLY_NAMED = ("lab",)
 """Those that need more than this machine as it is: run only if they are asked for."""
 TRIED = ("edit", "matrix")

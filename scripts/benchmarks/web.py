@@ -4,9 +4,10 @@ The page marks what it does with the browser's own clock (Performance API). A ch
 (its trace, CLOCK_MONOTONIC) to the frame in which it could be seen; both are of one machine, and wall times tie the two clocks together.
 """
 
+import contextlib
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from statistics import median
 from typing import Any
 
@@ -44,18 +45,26 @@ SCROLL = """async () => {
 
 def measure(quick: bool) -> list[Row]:
     """A real agent's page, with cells that simulated members report over the wire: 200 LUNs on 16 nodes, and 1,000 on 32."""
+    with chromium() as browser:
+        return [*_small(browser, 15 if quick else 60, 5 if quick else 15), *_large(browser, 3 if quick else 8)]
+
+
+@contextlib.contextmanager
+def chromium() -> Iterator[Browser]:
+    """The browser, without a window."""
     program = shutil.which("chromium")
     assert program is not None, "there is no chromium: apt install chromium"
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=program, args=list(ARGUMENTS))
         try:
-            return [*_small(browser, 15 if quick else 60, 5 if quick else 15), *_large(browser, 3 if quick else 8)]
+            yield browser
         finally:
             browser.close()
 
 
-def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
-    luns, nodes = 200, 16
+@contextlib.contextmanager
+def reported(luns: int, nodes: int) -> Iterator[tuple[Node, Callable[[int, int], None]]]:
+    """An agent to which the other members report over the wire, and what changes a cell of theirs."""
     with scratch() as directory:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
         node = cluster.nodes[0]
@@ -63,11 +72,17 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
         with running(cluster):
             allow(node, luns)
             with others(node, luns, nodes - 1) as change:
-                first = _first_paints(browser, node, luns, loads)
-                page = _open(browser, node, luns)
-                latencies = _changes(page, node, change, rounds, nodes - 1, luns)
-                bursts = _bursts(page, change, rounds)
-                page.context.close()
+                yield node, change
+
+
+def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
+    luns, nodes = 200, 16
+    with reported(luns, nodes) as (node, change):
+        first = _first_paints(browser, node, luns, loads)
+        page = open_page(browser, node, luns)
+        latencies = _changes(page, node, change, rounds, nodes - 1, luns)
+        bursts = _bursts(page, change, rounds)
+        page.context.close()
     return [
         Row("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Judged.MEDIAN, 150)),
         Row("web 200 x 16: first paint", "ms", first, Target(Judged.MEDIAN, 300)),
@@ -89,7 +104,7 @@ def _large(browser: Browser, loads: int) -> list[Row]:
             node.start_agent()
             allow(node, luns)
             cold, *warm = _first_paints(browser, node, luns, loads + 1)
-            page = _open(browser, node, luns)
+            page = open_page(browser, node, luns)
             frames = page.evaluate(SCROLL)
             page.context.close()
         finally:
@@ -101,7 +116,8 @@ def _large(browser: Browser, loads: int) -> list[Row]:
     ]
 
 
-def _open(browser: Browser, node: Node, luns: int) -> Page:
+def open_page(browser: Browser, node: Node, luns: int) -> Page:
+    """A page that is logged in and has its rows."""
     context = browser.new_context(viewport=VIEW)
     page = context.new_page()
     page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
@@ -112,7 +128,7 @@ def _open(browser: Browser, node: Node, luns: int) -> Page:
 
 def _first_paints(browser: Browser, node: Node, luns: int, loads: int) -> tuple[float, ...]:
     """From the start of the navigation to the frame with the rows, each in a browser context of its own, so with nothing cached."""
-    page = _open(browser, node, luns)
+    page = open_page(browser, node, luns)
     cookies = page.context.cookies()
     page.context.close()
     found = []

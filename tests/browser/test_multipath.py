@@ -229,7 +229,7 @@ def test_a_node_that_is_away_is_unknown_and_told(cluster: Any, visit: Any, acces
     try:
         page.wait_for_selector(".problems li:has-text('n2')", timeout=30_000)
         shows(page, LUN_A, "n2", "unknown")
-        assert cell(page, LUN_A, "n2").inner_text() == "?"
+        assert cell(page, LUN_A, "n2").inner_text().split() == ["?", "(healthy)"]
         assert "last known: healthy" in str(cell(page, LUN_A, "n2").get_attribute("aria-label"))
         assert page.locator(".sort[data-away] .node-name").all_inner_texts() == ["n2"]
         accessible(page)
@@ -442,7 +442,7 @@ def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any
     assert page.get_attribute(".grid", "aria-colcount") == str(4 + 3 + 28 + 2)
     rows = page.locator(".grid-row")
     assert rows.count() < 60
-    for column in (1, 2, 4, 5, 20, 37):
+    for column in (1, 5, 20, 37):
         head, below = (page.locator(f".{part} [aria-colindex='{column}']").first.bounding_box() for part in ("grid-head", "grid-row"))
         assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} stands under its head"
     page.evaluate("() => { document.querySelector('.grid').scrollTop = 20000; }")

@@ -1,11 +1,13 @@
 """The grid of Cluster → Multipath: what it tells of LUNs that work, how it shows long names, no rows, little room."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 
 import pytest
 from playwright.sync_api import Page, expect
 
+from scripts.cluster.nodes import wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device
 from store.codes.maps import MERGED_LUNS, MORE_THAN_PEERS, SINGLE_FAILURE_DOMAIN
 from store.codes.table import TABLE
@@ -249,6 +251,90 @@ def test_a_narrow_screen_shows_the_states_that_there_are(cluster: Any, visit: An
     degraded = page.locator(".chip[data-state=degraded]")
     expect(degraded).to_contain_text("1")
     shown = page.locator(".chip:visible").evaluate_all("(chips) => chips.map((chip) => chip.dataset.state)")
-    assert shown == ["failed", "degraded", "healthy"], "those with a count, and the one that was asked for"
+    assert shown == ["failed", "last-path", "degraded", "healthy"], "those with a count, and the one that was asked for"
     for box in (chip.bounding_box() for chip in page.locator(".chip:visible").all()):
         assert box["x"] >= 0 and box["x"] + box["width"] <= 360, "none has to be swiped to"
+
+
+# -- the worst, and where ---------------------------------------------------------------------------------------------
+
+SIXTEEN = [f"n{number}" for number in range(1, 17)]
+
+
+def _sixteen(body: dict[str, Any]) -> None:
+    def lun(name: str, state: str, **cells: Any) -> dict[str, Any]:
+        return brief(name, {node: ["healthy", 4, 4] for node in SIXTEEN} | cells, alias=name, state=state)
+
+    body["reporters"] = {name: {"state": "fresh", "age_seconds": 1.0} for name in SIXTEEN}
+    body["resources"] = [
+        lun("a-well", "healthy"),
+        lun("b-silent", "unknown", n2=["unknown", 3, 4, ["reporter-offline"], "degraded"]),
+        lun("c-three", "degraded", n1=["degraded", 3, 4]),
+        lun("d-two", "degraded", n1=["degraded", 2, 4]),
+        lun("e-accepted", "healthy", n3=["healthy", 1, 1]),
+        lun("f-one", "degraded", n1=["degraded", 3, 4], n2=["degraded", 2, 4], n15=["degraded", 1, 4]),
+        lun("g-down", "partial", n1=["degraded", 2, 4], n16=["failed", 0, 4]),
+    ]
+
+
+def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: Any) -> None:
+    page = told(_sixteen)
+    names, wheres = page.locator(".lun-name"), page.locator(".lun-where:visible")
+    expect(names).to_have_text(["g-down", "f-one", "e-accepted", "d-two", "c-three", "b-silent", "a-well"])
+    expect(page).to_have_title(re.compile(r"^\(5\) Multipath"))
+    icon = page.evaluate("() => document.querySelector('link[rel=icon]').href")
+    assert icon.endswith("/failed-5.svg") and ">5<" in page.request.get(icon).text()
+    for width in (1920, 1280, 360):
+        page.set_viewport_size({"width": width, "height": 740})
+        expect(page.locator(".head.array")).to_be_visible(visible=width == 1920)
+        expect(wheres).to_have_text(["n16 0/4, +1", "n15 1/4, +2", "n3 1/1", "n1 2/4", "n1 3/4", "n2 unknown"])
+        assert page.locator(".lun-where, .lun-where > *").evaluate_all("(all) => all.every((e) => e.scrollWidth <= e.clientWidth)")
+        page.screenshot(path=f"/tmp/w/grid-{width}.png")
+    accessible(page)
+    row(page, "f-one").locator("button.lun").press("ArrowRight")
+    expect(cell(page, "f-one", 1)).to_be_focused()
+    page.get_by_role("button", name="one path left 2").click()
+    expect(names).to_have_text(["f-one", "e-accepted"])
+
+
+@pytest.mark.parametrize("mouse", ["resting", "moving", "pressed"])
+def test_what_fails_goes_up_unless_the_mouse_aims(cluster: Any, visit: Any, mouse: str) -> None:
+    page = visit(cluster.nodes[0]).page
+    names = page.locator(".lun-name")
+    cell(page, LUN_A, 1).hover()
+    if mouse == "pressed":
+        page.mouse.down()
+    if mouse == "moving":
+        page.locator(".grid").evaluate("(grid) => { window.moves = setInterval(() => grid.dispatchEvent(new Event('pointermove')), 20); }")
+    for fabric in (1, 2):
+        cluster.nodes[1].ask_host(f"fail path {device(1, fabric)}")
+    expect(row(page, LUN_B).locator(".lun-where")).to_have_text("n2 0/2")
+    assert page.evaluate("() => document.getAnimations().length") == 0, "a flash is no work for every frame"
+    if mouse != "resting":
+        assert names.all_inner_texts() == ["vmpool-a", "vmpool-b"]
+        page.evaluate("() => clearInterval(window.moves)")
+    if mouse == "pressed":
+        page.evaluate("() => { location.hash = '#/multipath?sort=-name'; }")
+        expect(names.first).to_have_text("vmpool-b")
+        page.mouse.up()
+        expect(row(page, LUN_A).locator("button.lun")).to_have_attribute("aria-expanded", "true")
+    expect(names).to_have_text(["vmpool-b", "vmpool-a"])
+
+
+def test_a_tab_counts_on_any_panel_and_while_nobody_sees_it(cluster: Any, visit: Any) -> None:
+    n1 = cluster.nodes[0]
+    page = visit(n1, "#/history", loses=True).page
+    page.clock.install()
+    page.reload()
+    n1.ask_host(f"fail path {device(0, 1)}")
+    expect(page).to_have_title(re.compile(r"^\(1\) History"))
+    page.evaluate("Object.defineProperty(document, 'hidden', {value: true}); document.dispatchEvent(new Event('visibilitychange'))")
+    n1.ask_host(f"fail path {device(1, 1)}")
+    wait_for("the agent knows", lambda: n1.get("/v1/status")["counts"]["degraded"] == 2)
+    page.clock.fast_forward(20_000)
+    expect(page).to_have_title(re.compile(r"^\(2\) History"))
+    page.route("**/v1/matrix?*", lambda route: route.abort("connectionrefused"))
+    page.clock.fast_forward(20_000)
+    expect(page).to_have_title(re.compile(r"^\(2\?\) History"))
+    now = page.evaluate("async () => (await import('/static/strings.js')).time(new Date())")
+    assert re.match(r"\d+ [A-Z]\w+", now), "a time of today is still true tomorrow"

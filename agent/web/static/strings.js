@@ -18,7 +18,7 @@ const words = CATALOGUES[language];
 const numbers = once(() => new Intl.NumberFormat(regional));
 const collator = once(() => new Intl.Collator(regional, { numeric: true, sensitivity: "base" }));
 const sizes = once(() => new Intl.NumberFormat(regional, { maximumSignificantDigits: 3 }));
-const clock = once(() => new Intl.DateTimeFormat(regional, { hour: "2-digit", minute: "2-digit", second: "2-digit" }));
+const thisYear = once(() => new Intl.DateTimeFormat(regional, { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" }));
 const dated = once(() => new Intl.DateTimeFormat(regional, { dateStyle: "medium", timeStyle: "medium" }));
 
 /** What is made when it is first asked for: a formatter takes milliseconds to make, and the first view needs few. */
@@ -65,11 +65,11 @@ export function size(bytes) {
   return `${sizes().format(bytes / 2 ** (10 * power))} ${UNITS[power]}`;
 }
 
-/** A time of today as the clock shows it, another one with its date. Takes a Date or RFC 3339 text. */
+/** A time with its day, for what is written today is still read tomorrow; with the year if that is another. Takes a Date or RFC 3339 text. */
 export function time(value) {
   const when = value instanceof Date ? value : new Date(value);
   if (Number.isNaN(when.getTime())) return "";
-  return when.toDateString() === new Date().toDateString() ? clock().format(when) : dated().format(when);
+  return when.getFullYear() === new Date().getFullYear() ? thisYear().format(when) : dated().format(when);
 }
 
 /** How long ago, in one unit. */

@@ -1,4 +1,4 @@
-// The columns of the nodes: how each is headed, and what its cells come to. Pure.
+// The columns of the nodes: how each is headed, and what its cells come to.
 
 import { compare, number, t, tOr } from "../strings.js";
 import { stateWord } from "./cells.js";
@@ -28,27 +28,50 @@ export function shortNames(names) {
   return names.map((name) => `${begin ? "…" : ""}${name.slice(begin, name.length - end)}${end ? "…" : ""}`);
 }
 
+/** How many cells of each node are in each state. Only rows that are others are counted anew. */
+export class Tallies {
+  #rows = new Map();
+  #counts = new Map();
+
+  /** Count what a store of rows holds now. */
+  follow(matrix) {
+    for (const [key, row] of this.#rows) {
+      if (matrix.get(key) === row) continue;
+      this.#add(row, -1);
+      this.#rows.delete(key);
+    }
+    for (const row of matrix.values()) {
+      if (this.#rows.has(row.key)) continue;
+      this.#add(row, 1);
+      this.#rows.set(row.key, row);
+    }
+  }
+
+  #add(row, step) {
+    row.cells.forEach(({ state }, node) => {
+      if (!this.#counts.has(node)) this.#counts.set(node, CELL_STATES.map(() => 0));
+      if (state !== "absent") this.#counts.get(node)[cellRank(state)] += step;
+    });
+  }
+
+  /** Of a node: the rank of its worst cells, their count, how many are not healthy, and how many it has. */
+  of(node) {
+    const counts = this.#counts.get(node) ?? [];
+    const worst = counts.findIndex((count) => count > 0);
+    const n = counts.reduce((sum, count) => sum + count, 0);
+    return { worst, count: counts[worst], bad: n - (counts[cellRank("healthy")] ?? 0), n };
+  }
+}
+
 /**
  * A head for each node: the worst of its cells and how many are so; what is healthy needs no attention. `reporters` says of each node how far
  * its word goes, `resting` holds those in maintenance. Gives `{name, short, state, label, count, away, maintenance}` by name.
  */
-export function columnsOf(rows, reporters, resting) {
+export function columnsOf(tallies, reporters, resting) {
   const names = [...reporters.keys()].sort(compare);
-  const tallies = new Map(names.map((name) => [name, { worst: CELL_STATES.length, count: 0, bad: 0, n: 0 }]));
-  for (const row of rows) {
-    for (const [node, { state }] of row.cells) {
-      const tally = tallies.get(node);
-      if (tally === undefined || state === "absent") continue;
-      const rank = cellRank(state);
-      tally.n += 1;
-      if (state !== "healthy") tally.bad += 1;
-      if (rank < tally.worst) [tally.worst, tally.count] = [rank, 1];
-      else if (rank === tally.worst) tally.count += 1;
-    }
-  }
   const shorts = shortNames(names);
   return names.map((name, index) => {
-    const { worst, count, bad, n } = tallies.get(name);
+    const { worst, count, bad, n } = tallies.of(name);
     const reporter = reporters.get(name).state;
     const state = CELL_STATES[worst] ?? "absent";
     const maintenance = resting.has(name);

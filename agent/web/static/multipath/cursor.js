@@ -4,7 +4,7 @@ import { attr } from "../dom.js";
 
 /**
  * The place. `grid` tells where rows are: `element`, `head`, `order` (keys), `columns` (how many), `rowPx`, `indexOf(key)`, `viewOf(key)` (of a row
- * that is made), `reveal(key)` scrolls to a row and makes it, `isOpen(key)`, `toggle(key)`.
+ * that is made), `reveal(key)` scrolls to a row and makes it, `shows(column)`, `isOpen(key)`, `toggle(key)`.
  */
 export class Cursor {
   #grid;
@@ -30,6 +30,7 @@ export class Cursor {
   /** Make its place the one stop. */
   rove() {
     const { element, head } = this.#grid;
+    if (!this.#grid.shows(this.#column)) this.#column = 0;
     for (const old of element.querySelectorAll(".grid-head [tabindex='0'], .grid-row [tabindex='0']")) attr(old, "tabindex", "-1");
     const target = this.#target() ?? head.firstElementChild?.firstElementChild;
     if (target) attr(target, "tabindex", "0");
@@ -75,6 +76,13 @@ export class Cursor {
     else if (box.right > grid.left + element.clientWidth) element.scrollLeft += box.right - grid.left - element.clientWidth + 4;
   }
 
+  /** The next column that is there, to the right (1) or to the left (-1). */
+  #beside(step) {
+    let column = this.#column + step;
+    while (!this.#grid.shows(column)) column += step;
+    return column;
+  }
+
   #pressed(event) {
     if (event.ctrlKey && !["Home", "End"].includes(event.key)) return;
     if (event.altKey || event.metaKey || event.target.closest(".grid-detail")) return;
@@ -87,8 +95,8 @@ export class Cursor {
     const moves = {
       ArrowDown: [index + 1, column],
       ArrowUp: [index - 1, column],
-      ArrowRight: [index, column + 1],
-      ArrowLeft: [index, column - 1],
+      ArrowRight: [index, this.#beside(1)],
+      ArrowLeft: [index, this.#beside(-1)],
       PageDown: [index + page, column],
       PageUp: [Math.max(index < 0 ? -1 : 0, index - page), column],
       Home: event.ctrlKey ? [0, 0] : [index, 0],

@@ -6,20 +6,33 @@
 import { attr, h, named, place, text, visible } from "../dom.js";
 import { t } from "../strings.js";
 import { Cursor } from "./cursor.js";
+import { Pointer } from "./pointer.js";
 import { FIXED, rowPattern, RowView } from "./row_view.js";
 
 const ROW_PX = 42;
 const OVERSCAN = 5;
 const MOST_FLASHES = 16; // more at once is no news of a cell
-const FLASH = { duration: 1600, easing: "ease-out" };
+const FLASH_MS = 1200;
+/** The columns before those of the nodes, at their narrowest, as the style has them. */
+const FIXED_PX = 300 + 148 + 84 + 110;
 const COLUMN_PX = { least: 66, most: 132, letter: 7.4, edges: 26 };
+
+/** Frame cells for a moment. On and off, since what fades is styled and painted anew in every frame. */
+function flash(cells) {
+  for (const cell of cells) cell.classList.add("changed");
+  setTimeout(() => cells.forEach((cell) => cell.classList.remove("changed")), FLASH_MS);
+}
 
 /**
  * The grid as an element. `rows` gives a row by its key, `openRow(key)` makes the content of a row that opens (`{element, update(row),
- * close()}`), `sorted(column)` is called when a header is used, `moved()` after the open rows changed.
+ * close()}`), `sorted(column)` is called when a header is used, `moved()` after the open rows changed, and when the pointer has come to rest.
  */
 export class Grid {
   #nodes = [];
+  #shorts = new Map();
+  #resting = new Set();
+  #nodesPx = 0;
+  #tight = false;
   #order = [];
   #index = new Map();
   #views = new Map();
@@ -50,12 +63,14 @@ export class Grid {
       this.#ask();
     }, { passive: true });
     this.#cursor = new Cursor(this);
+    this.#pointer = new Pointer(this.element, moved);
     this.element.addEventListener("click", (event) => this.#clicked(event));
     this.element.addEventListener("mouseover", ({ target }) => target.matches?.(".cell") && attr(target, "title", target.getAttribute("aria-label")));
     new ResizeObserver(() => {
       const taller = this.element.clientHeight > this.#view;
       this.#view = this.element.clientHeight;
-      this.#wide = this.element.clientWidth;
+      this.#wide = this.element.clientWidth || this.#wide;
+      requestAnimationFrame(() => this.#fit()); // it may take a scroll bar away, which is a new size
       for (const { element } of this.#open.values()) this.#widen(element);
       if (taller) this.render();
     }).observe(this.element);
@@ -70,8 +85,14 @@ export class Grid {
   #moved;
   #measure;
   #cursor;
+  #pointer;
 
-  /** Whether a person is at it: then rows keep their places. */
+  /** Whether the pointer moves in it or is pressed: then nothing may move. */
+  get aiming() {
+    return this.#pointer.aiming;
+  }
+
+  /** Whether a person is at it: then rows keep their places, but for those that are down. */
   get busy() {
     return this.#open.size > 0 || this.element.matches(":hover") || this.element.contains(document.activeElement);
   }
@@ -93,6 +114,11 @@ export class Grid {
 
   get columns() {
     return FIXED.length + this.#nodes.length;
+  }
+
+  /** Whether a column is there, and has not given way to those of the nodes. */
+  shows(column) {
+    return !this.#tight || column < 1 || column >= FIXED.length;
   }
 
   indexOf(key) {
@@ -124,6 +150,11 @@ export class Grid {
   setHead(nodes, sort, down) {
     const names = nodes.map(({ name }) => name);
     if (names.join("\n") !== this.#nodes.join("\n") || this.#pattern === null) this.#rebuild(nodes);
+    const resting = nodes.filter(({ maintenance }) => maintenance).map(({ name }) => name);
+    if (resting.join("\n") !== [...this.#resting].join("\n")) {
+      this.#resting = new Set(resting);
+      for (const view of this.#views.values()) view.resting = this.#resting;
+    }
     const cells = this.head.children;
     [...FIXED, ...names.map((name) => `node:${name}`)].forEach((column, index) => {
       const cell = cells[index];
@@ -139,12 +170,13 @@ export class Grid {
       attr(button, "data-maintenance", maintenance || null);
       attr(tally, "data-state", state);
       text(tally, count);
-      badge.hidden = !maintenance;
+      attr(badge, "hidden", !maintenance);
     });
   }
 
   #rebuild(nodes) {
     this.#nodes = nodes.map(({ name }) => name);
+    this.#shorts = new Map(nodes.map(({ name, short }) => [name, short]));
     for (const view of this.#views.values()) view.element.remove();
     this.#views.clear();
     const sorter = (column, content) => h("button", { type: "button", class: "sort", tabindex: -1, "data-column": column }, content);
@@ -157,8 +189,17 @@ export class Grid {
     const longest = Math.max(0, ...nodes.map(({ short }) => short.length));
     const { least, most, letter, edges } = COLUMN_PX;
     this.element.style.setProperty("--nodes", nodes.length);
-    this.element.style.setProperty("--node-width", `${Math.min(most, Math.max(least, Math.ceil(longest * letter) + edges))}px`);
+    const width = Math.min(most, Math.max(least, Math.ceil(longest * letter) + edges));
+    this.element.style.setProperty("--node-width", `${width}px`);
+    this.#nodesPx = nodes.length * width;
     attr(this.element, "aria-colcount", this.columns);
+    this.#fit();
+  }
+
+  /** Array, size and storages give way before a node has to be scrolled to. */
+  #fit() {
+    this.#tight = FIXED_PX + this.#nodesPx > this.#wide;
+    this.element.classList.toggle("tight", this.#tight);
     this.#cursor.rove();
   }
 
@@ -195,9 +236,7 @@ export class Grid {
       const row = this.#rows(key);
       if (row !== undefined && (keys === null || keys.has(key))) content.update(row);
     }
-    if (changed.length <= MOST_FLASHES && !matchMedia("(prefers-reduced-motion: reduce)").matches) {
-      for (const element of changed) element.animate([{ boxShadow: "inset 0 0 0 2px var(--ink)" }, { boxShadow: "inset 0 0 0 2px transparent" }], FLASH);
-    }
+    if (changed.length > 0 && changed.length <= MOST_FLASHES) flash(changed);
   }
 
   // -- where it is shown -----------------------------------------------------------------------------------------------
@@ -274,7 +313,6 @@ export class Grid {
       attr(view.element, "aria-rowindex", index + 2);
       const y = this.#offset(index);
       view.element.style.top = `${y}px`;
-      view.element.classList.toggle("odd", index % 2 === 1);
       elements.push(view.element);
       const open = this.#open.get(key);
       if (open) {
@@ -289,7 +327,7 @@ export class Grid {
   #make(key) {
     const row = this.#rows(key);
     if (row === undefined) return null;
-    const view = new RowView(this.#pattern, this.#nodes);
+    const view = new RowView(this.#pattern, this.#nodes, this.#shorts, this.#resting);
     attr(view.element, "data-key", key);
     view.paint(row);
     if (this.#open.has(key)) view.open = true;
@@ -310,7 +348,7 @@ export class Grid {
   /** Open a row, or close it. */
   toggle(key) {
     const row = this.#rows(key);
-    if (row === undefined) return;
+    if (row === undefined || !this.#index.has(key)) return;
     if (this.#open.has(key)) {
       this.#close(key);
     } else {
@@ -351,8 +389,11 @@ export class Grid {
       this.#sorted(sorter.dataset.column);
       return;
     }
-    const row = event.target.closest("a") ? null : event.target.closest(".grid-row");
+    if (event.target.closest("a, .grid-detail")) return;
+    // A click counts for the row on which it began. One of the keyboard has no beginning.
+    const key = (event.detail > 0 && this.#pointer.began) || event.target.closest(".grid-row")?.dataset.key;
+    this.#pointer.began = null;
     // Who selects text to copy it opens nothing.
-    if (row && (event.target.closest("button") || getSelection().isCollapsed)) this.toggle(row.dataset.key);
+    if (key && (event.target.closest("button") || getSelection().isCollapsed)) this.toggle(key);
   }
 }

@@ -2,7 +2,7 @@
 
 import { attr, h, named, text, visible } from "../dom.js";
 import { codeText, size, t } from "../strings.js";
-import { cellLabel, cellText, gravityOf, sameCell, stateWord } from "./cells.js";
+import { cellLabel, cellText, gravityOf, onLastPath, sameCell, stateWord, worstOf } from "./cells.js";
 
 /** The columns before those of the nodes. */
 export const FIXED = ["name", "array", "size", "storages"];
@@ -10,7 +10,8 @@ export const FIXED = ["name", "array", "size", "storages"];
 /** What rows of so many nodes are copied from. */
 export function rowPattern(nodes) {
   const toggle = h("button", { type: "button", class: "lun", tabindex: -1 }, h("span", { class: "mark" }),
-    h("span", { class: "words" }, named("", { class: "lun-name" }), named("", { class: "lun-sub mono" })), h("span", { class: "flag", hidden: true }, "!"));
+    h("span", { class: "words" }, named("", { class: "lun-name" }), h("span", { class: "lun-where", hidden: true }, named(""), h("span")),
+      named("", { class: "lun-sub mono" })), h("span", { class: "flag", hidden: true }, "!"));
   return h("div", { class: "grid-row", role: "row" },
     h("div", { class: "name", role: "rowheader", "aria-colindex": 1 }, toggle, h("a", { class: "conflicted", hidden: true }, h("span", { "aria-hidden": "true" }, "≠"))),
     h("div", { class: "array", role: "gridcell", "aria-colindex": 2, tabindex: -1, dir: "auto" }),
@@ -22,15 +23,21 @@ export function rowPattern(nodes) {
 export class RowView {
   #row = null;
   #open = false;
+  #shorts;
+  #resting;
+  #worst = "";
 
-  constructor(pattern, nodes) {
+  /** `shorts` has what stands for the name of each node, `resting` those in maintenance. */
+  constructor(pattern, nodes, shorts, resting) {
+    this.#shorts = shorts;
+    this.#resting = resting;
     this.element = pattern.cloneNode(true);
     let head;
     [head, this.array, this.size, this.storages, ...this.cells] = this.element.children;
     this.nodes = nodes;
     [this.toggle, this.conflicted] = head.children;
     [this.mark, this.words, this.flag] = this.toggle.children;
-    [this.name, this.sub] = this.words.children;
+    [this.name, this.where, this.sub] = this.words.children;
     this.shown = nodes.map(() => null);
   }
 
@@ -57,15 +64,40 @@ export class RowView {
       if (shown !== null && sameCell(shown, cell)) return;
       const element = this.cells[index];
       attr(element, "data-state", cell?.state ?? "none");
-      attr(element, "data-single", cell?.state === "degraded" && cell.usable === 1 && cell.expected > 1);
+      attr(element, "data-single", cell !== undefined && onLastPath(cell));
       attr(element, "data-flag", (cell && gravityOf(cell.flags)) || null);
       text(element, cell === undefined ? "" : cellText(cell));
+      attr(element, "data-last", cell?.last);
+      if (cell?.last) element.append(h("small", {}, `(${stateWord(cell.last)})`));
       attr(element, "aria-label", visible(cellLabel(node, cell)));
       if (shown !== null) changed.push(element);
       this.shown[index] = cell;
     });
-    if (before?.state !== row.state || before.about !== row.about || String(before.flags) !== String(row.flags)) this.#label();
+    this.#paintWhere();
     return changed;
+  }
+
+  /** The nodes that are in maintenance. */
+  set resting(resting) {
+    this.#resting = resting;
+    this.#paintWhere();
+  }
+
+  #paintWhere() {
+    const worst = worstOf(this.#row, this.#resting);
+    attr(this.where, "hidden", worst === null);
+    this.#worst = "";
+    if (worst !== null) {
+      const { node, cell, more } = worst;
+      const counted = cell.usable !== null && ["failed", "degraded", "healthy"].includes(cell.state);
+      attr(this.where, "data-state", cell.state === "healthy" && gravityOf(cell.flags) === "grave" ? "failed" : cell.state);
+      attr(this.where, "data-single", onLastPath(cell));
+      text(this.where.firstChild, this.#shorts.get(node) ?? node);
+      text(this.where.lastChild, ` ${counted ? cellText(cell) : stateWord(cell.state)}${more ? `, +${more}` : ""}`);
+      this.#worst = t("multipath.worst", { cell: cellLabel(node, cell) }) + (more ? `; ${t("multipath.worst-more", { n: more })}` : "");
+    }
+    attr(this.where, "title", visible(this.#worst) || null);
+    this.#label();
   }
 
   #paintAbout(row) {
@@ -98,6 +130,7 @@ export class RowView {
     const { name, state, flags } = this.#row;
     attr(this.toggle, "aria-expanded", this.#open ? "true" : "false");
     const said = [name, stateWord(state), ...flags.map(codeText)];
+    if (this.#worst) said.push(this.#worst);
     if (!this.conflicted.hidden) said.push(t("multipath.conflict"));
     attr(this.toggle, "aria-label", visible(`${said.join(", ")}. ${t(this.#open ? "multipath.close" : "multipath.open", { name })}`));
   }

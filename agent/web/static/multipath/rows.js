@@ -1,10 +1,13 @@
 // The matrix as the page holds it: brief rows by key, brought up to date by what changed since the version that is held.
 
 import { get } from "../api.js";
-import { serially, Store } from "../live.js";
+import { paced, serially, Store } from "../live.js";
+import { onLastPath } from "./cells.js";
 import { early } from "./early.js";
 
 const MOST_MARKS = 100;
+/** The first change is read at once; those that follow it closely are read together. */
+const PACE_MS = 300;
 const KINDS = new Set(["multipath.map", "nvme.subsystem"]);
 
 /** What a cell says: `usable` and `expected` may be null, `last` is what was known before a cell that is not known now. */
@@ -17,6 +20,7 @@ function rowOf(brief) {
   const storages = [...new Set(brief.storages ?? [])];
   // A map and not an object: a node may be named as something that every object has.
   const cells = new Map(Object.entries(brief.cells).map(([node, cell]) => [node, cellOf(cell)]));
+  const all = [...cells.values()];
   return {
     // All that a row says beside its states, to see at once whether any of it is another.
     about: JSON.stringify([brief.alias, array, brief.size_bytes, brief.configured, storages]),
@@ -33,8 +37,11 @@ function rowOf(brief) {
     state: brief.state,
     since: brief.since,
     cells,
+    lastPath: all.some(onLastPath),
+    // The fewest usable paths where some are lost; Infinity if none are.
+    fewest: Math.min(...all.filter((cell) => cell.state === "degraded" || onLastPath(cell)).map(({ usable }) => usable ?? Infinity)),
     // What was remarkable of a node that is not heard is no more than its cell's last known state.
-    flags: [...new Set([...cells.values()].filter(({ last }) => last === null).flatMap(({ flags }) => flags))],
+    flags: [...new Set(all.filter(({ last }) => last === null).flatMap(({ flags }) => flags))],
   };
 }
 
@@ -53,7 +60,10 @@ function received(version) {
 /** The rows by key. Emits `changed` as any store, `nodes` when the nodes or what they are worth changed, `loaded` after the first answer. */
 export class Matrix extends Store {
   version = null;
+  asked = false;
   loaded = false;
+  /** Whether the last try to read it failed. */
+  failing = false;
   /** How far each node's word goes: `{state, age_seconds}` by name. */
   nodes = new Map();
   #live;
@@ -61,9 +71,21 @@ export class Matrix extends Store {
   constructor(live, failed) {
     super();
     this.#live = live;
-    this.load = serially(() => this.#load(), failed);
+    this.load = serially(() => this.#try(), failed);
+    const soon = paced(() => live.matrixVersion !== this.version && this.load(), PACE_MS);
     // The stream tells the version whenever it begins, also after a connection was lost.
-    live.on("matrix", ({ version }) => version !== this.version && this.load());
+    live.on("matrix", ({ version }) => version !== this.version && soon());
+  }
+
+  async #try() {
+    this.asked = true;
+    try {
+      await this.#load();
+      this.failing = false;
+    } catch (fault) {
+      this.failing = true;
+      throw fault;
+    }
   }
 
   async #load() {

@@ -1,15 +1,16 @@
 // Cluster → Multipath: how many LUNs are in which state, which nodes have a problem, and the grid of all LUNs on all nodes.
 
 import { attr, button, freshId, h, keyed, mark, named, text } from "../dom.js";
-import { columnsOf } from "../multipath/columns.js";
+import { columnsOf, Tallies } from "../multipath/columns.js";
 import { Detail } from "../multipath/detail.js";
 import { Grid } from "../multipath/grid.js";
 import { countStates, filters, fits, formatQuery, gentleOrder, nameRanks, ordering, parseQuery, STATES } from "../multipath/query.js";
 import { Matrix } from "../multipath/rows.js";
-import { stateWord } from "../multipath/cells.js";
+import { isDown, LAST_PATH, stateWord } from "../multipath/cells.js";
 import { compare, number, t, time } from "../strings.js";
 
 const TYPING_MS = 150;
+const CHIPS = STATES.flatMap((state) => (state === "degraded" ? [LAST_PATH, state] : state));
 const WWID = "wwid/";
 
 export function mount(root, app) {
@@ -21,6 +22,7 @@ class Multipath {
   #matrix;
   #grid;
   #query = parseQuery({});
+  #tallies = new Tallies();
   #ranks = null;
   #abouts = new Map();
   #typing = 0;
@@ -33,7 +35,10 @@ class Multipath {
       rows: (key) => this.#matrix.get(key),
       openRow: (row) => new Detail(app, row),
       sorted: (column) => this.#sort(column),
-      moved: () => this.#arrange(),
+      moved: () => {
+        this.#arrange();
+        this.#problems();
+      },
     });
     this.#build(root);
     this.#matrix.on("changed", (keys) => this.#changed(keys));
@@ -47,6 +52,7 @@ class Multipath {
     });
     app.conflicts.on("changed", () => this.#conflicts());
     if (app.conflicts.value) this.#conflicts();
+    this.#problems();
     this.#matrix.load();
   }
 
@@ -67,9 +73,9 @@ class Multipath {
     root.classList.add("multipath");
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
     this.chips = h("div", { class: "chips", role: "group", "aria-label": t("multipath.states") });
-    keyed(this.chips, STATES, (state) => state, (state) => {
+    keyed(this.chips, CHIPS, (state) => state, (state) => {
       const chip = button("", () => this.#toggleState(state), { class: "chip", "data-state": state, "aria-pressed": "false" });
-      chip.append(mark(state), h("span", {}, stateWord(state)), h("strong"));
+      chip.append(mark(state), h("span", {}, state === LAST_PATH ? t("multipath.last-path") : stateWord(state)), h("strong"));
       return chip;
     });
     this.search = h("input", { type: "search", class: "search", placeholder: t("multipath.search"), "aria-label": t("multipath.search"), autocomplete: "off", spellcheck: "false" });
@@ -141,6 +147,9 @@ class Multipath {
 
   #arrange({ anew = false } = {}) {
     const rows = [...this.#matrix.values()];
+    const still = !anew && this.#grid.aiming;
+    this.#chips(rows, still);
+    if (still) return;
     if (this.#ranks === null) {
       this.#ranks = nameRanks(rows);
       this.#abouts = new Map(rows.map((row) => [row.key, row.about]));
@@ -150,19 +159,27 @@ class Multipath {
     const shown = rows.filter((row) => fit(row) || held.has(row.key)).sort(ordering(this.#query, this.#ranks)).map(({ key }) => key);
     let order = shown;
     let stale = false;
-    if (!anew && this.#grid.busy) ({ order, stale } = gentleOrder(this.#grid.order, shown));
+    if (!anew && this.#grid.busy) {
+      // What is down has no place to keep: it comes where it belongs, as a new row does.
+      const down = new Set(rows.filter(isDown).map(({ key }) => key));
+      ({ order, stale } = gentleOrder(this.#grid.order.filter((key) => !down.has(key)), shown));
+    }
     if (anew || order.length !== this.#grid.order.length || order.some((key, index) => key !== this.#grid.order[index])) this.#grid.setOrder(order);
     this.resort.hidden = !stale;
     this.#count(rows, shown.length);
   }
 
-  #count(rows, shown) {
+  /** While all must stand `still` no chip comes or goes, which might move the grid. */
+  #chips(rows, still) {
     const counts = countStates(rows.filter(fits(this.#query, { anyState: true })));
     for (const chip of this.chips.children) {
       const count = counts.get(chip.dataset.state);
       text(chip.lastElementChild, number(count));
-      chip.classList.toggle("none", count === 0);
+      if (!still) chip.classList.toggle("none", count === 0);
     }
+  }
+
+  #count(rows, shown) {
     if (!this.#matrix.loaded) return;
     const parts = [t("multipath.summary", { n: rows.length, nodes: this.#matrix.nodes.size })];
     const flagged = rows.filter(({ flags }) => flags.length).length;
@@ -178,7 +195,8 @@ class Multipath {
 
   #head() {
     const resting = new Set((this.#app.nodes.value?.nodes ?? []).filter(({ maintenance }) => maintenance).map(({ node }) => node));
-    this.#grid.setHead(columnsOf(this.#matrix.values(), this.#matrix.nodes, resting), this.#query.sort, this.#query.down);
+    this.#tallies.follow(this.#matrix);
+    this.#grid.setHead(columnsOf(this.#tallies, this.#matrix.nodes, resting), this.#query.sort, this.#query.down);
   }
 
   /** The rows of LUNs whose section has several values lead to where one is taken. */
@@ -188,6 +206,7 @@ class Multipath {
   }
 
   #problems() {
+    if (this.#grid.aiming) return; // they stand above it
     const nodes = this.#app.nodes.value?.nodes ?? [];
     const found = [];
     for (const state of ["offline", "suspect"]) {
