@@ -7,6 +7,7 @@ import { loaders } from "./loaders.js";
 import { notice, said, takeBack } from "./notices.js";
 import { FIRST, panelModule, PANELS, preload } from "./panels.js";
 import { localize, t, time } from "./strings.js";
+import { countInTab, nameTab } from "./tab.js";
 
 /** The panel that shows what the agent has at this place below `/v1/`. */
 const PLACES = {
@@ -122,7 +123,7 @@ function tellFailed(name, panel) {
 async function route() {
   const { panel: name } = parsed();
   for (const [each, link] of links) attr(link, "aria-current", each === name ? "page" : null);
-  document.title = `${t(`nav.${name}`)} · ${app.me?.cluster ? visible(app.me.cluster) : "Pathmesh"}`;
+  nameTab(`${t(`nav.${name}`)} · ${app.me?.cluster ? visible(app.me.cluster) : "Pathmesh"}`);
   const moved = shown !== name;
   if (moved && shown !== null) {
     const before = mounted.get(shown);
@@ -204,7 +205,7 @@ function showSelf(me) {
   live.emit("me", me);
   text(document.getElementById("where"), `${me.cluster} · ${me.node}`);
   text(document.getElementById("who"), me.user);
-  document.title = `${t(`nav.${parsed().panel}`)} · ${visible(me.cluster)}`;
+  nameTab(`${t(`nav.${parsed().panel}`)} · ${visible(me.cluster)}`);
   version ??= me.version;
   // What was typed is asked about before it is gone.
   if (me.version !== version) notice(t("shell.other-version"), { action: { label: t("shell.reload"), act: () => location.reload() } });
@@ -242,6 +243,7 @@ document.querySelector(".skip").addEventListener("click", (event) => {
 app.conflicts.on("changed", ({ conflicts: { length: n } }) => badge("conflicts", n || "", t("shell.conflicts", { n })));
 // Everything is read once the stream is there, so that nothing happens unseen between the two; without a stream it is read all the same.
 live.on("state", (state) => state === "stale" && app.me === null && [app.self, app.nodes, app.conflicts].forEach((each) => each.ask()));
+countInTab(app);
 live.start();
 await route();
 live.on("resumed", () => {

@@ -53,11 +53,15 @@ export async function panelModule(name) {
   return found;
 }
 
+/** What an open row of the matrix needs, and the first paint does not. */
+export const detailModule = () => once("detail", () => import("./multipath/detail.js"));
+
 /** Have all of them: later the agent may be away, or be of another version, whose modules do not fit to these. */
 export async function preload() {
   for (let looks = 0; looks < MOST_LOOKS; looks++) {
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
     if (!loaders.busy) break; // what somebody looks at comes first
   }
+  await detailModule().catch(() => {});
   for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // whoever needs it then says so
 }

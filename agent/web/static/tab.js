@@ -20,7 +20,7 @@ export function nameTab(now) {
   if (document.title !== title) document.title = title;
 }
 
-/** Count from now on. What may be old has a question mark. */
+/** Count from the beginning of the stream on. What may be old has a question mark. */
 export function countInTab(app) {
   const icon = document.querySelector("link[rel=icon]");
   const plain = icon.getAttribute("href");
@@ -38,6 +38,4 @@ export function countInTab(app) {
   matrix.on("changed", show);
   app.live.on("state", show);
   setInterval(() => document.hidden && matrix.load().then(show), UNSEEN_MS);
-  if (app.live.matrixVersion !== null && !matrix.asked) matrix.load();
-  show();
 }

@@ -8,6 +8,7 @@ import pytest
 
 from agent.events.kinds import KINDS
 from agent.web.files import STATIC, TYPES, load_files
+from agent.web.icons import counting_icons
 from agent.web.page import CODES, EVENTS, page_files
 from store.codes.table import TABLE
 
@@ -18,9 +19,21 @@ PAGES = [name for name in FILES if name.endswith(".html")]
 
 
 def test_every_file_is_served() -> None:
-    assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - {CODES, EVENTS}
+    made = {CODES, EVENTS, *counting_icons()}
+    assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - made
     assert {"index.html", "login.html", "main.js", "style.css"} <= set(FILES)
     assert all(file.etag.startswith('"') and file.media_type in TYPES.values() for file in FILES.values())
+
+
+def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> None:
+    needed, todo = set(), ["main.js", "panels/multipath.js"]
+    while todo:
+        name = todo.pop()
+        if name not in needed:
+            needed.add(name)
+            targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', TEXT[name], re.MULTILINE)
+            todo += [(STATIC / name).parent.joinpath(target).resolve().relative_to(STATIC).as_posix() for target in targets]
+    assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == needed, "see the modulepreload links of index.html"
 
 
 def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:

@@ -46,6 +46,9 @@ export const LAST_PATH = "last-path";
 /** Whether a cell works by one path alone, whatever is expected of it. */
 export const onLastPath = ({ state, usable }) => usable === 1 && (state === "degraded" || state === "healthy");
 
+/** The rank of a cell that works with too few paths: their number, an accepted last one after one that is not. Infinity of any other. */
+export const pathsLeft = (cell) => (cell.state === "degraded" ? cell.usable ?? 0 : onLastPath(cell) ? 1.5 : Infinity);
+
 /** Whether a row cannot wait: the LUN does not work somewhere, or its data is at risk. */
 export const isDown = ({ state, flags }) => state === "failed" || state === "partial" || flags.some(isGrave);
 
@@ -54,11 +57,11 @@ export const isWrong = (row) => isDown(row) || !["healthy", "pending", "unused"]
 
 /** How bad a cell is, the worst the least; among those that work, by the paths that are left. Infinity if it is well. */
 function badness(cell) {
-  const { state, usable, flags } = cell;
+  const { state, flags } = cell;
   if (state === "failed") return 0;
   if (state === "missing") return 1;
   if (state !== "unknown" && flags.some(isGrave)) return 2;
-  if (state === "degraded" || onLastPath(cell)) return 4 - 1 / (2 + (usable ?? 0));
+  if (pathsLeft(cell) < Infinity) return 4 - 1 / (1 + pathsLeft(cell));
   if (state === "healthy" || state === "absent") return Infinity;
   return state === "pending" || state === "unexpected" ? 5 : 4;
 }

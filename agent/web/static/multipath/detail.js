@@ -6,7 +6,7 @@ import { attr, button, fill, freshId, h, keyed, mark, named, text } from "../dom
 import { serially } from "../live.js";
 import { ago, compare, size, t, time } from "../strings.js";
 import { acceptable, acceptPaths } from "./accept.js";
-import { stateWord } from "./cells.js";
+import { onLastPath, stateWord } from "./cells.js";
 import { isKnown, paintPath, pathLine, portsOf } from "./paths.js";
 import { paintRemarks, remarksOf } from "./remarks.js";
 
@@ -51,7 +51,7 @@ export class Detail {
       [t("multipath.column.size"), row.size === null ? "–" : size(row.size)],
       [t("multipath.column.storages"), named(row.storages.join(", ") || "–")],
       [t("multipath.expected-on"), named(row.expected.join(", ") || t("multipath.nobody"))],
-      ["", h("span", { class: "state", "data-state": row.state }, mark(row.state), t("multipath.since", { state: stateWord(row.state), since: time(row.since) }))],
+      ["", h("span", { class: "state", "data-state": row.state }, mark(row.state), t(row.sinceBefore ? "multipath.since-before" : "multipath.since", { state: stateWord(row.state), since: time(row.since) }))],
     ];
     if (row.kind !== "multipath.map") facts.splice(4, 1, ["", t("multipath.nvme")]);
     else if (!row.configured) facts.push(["", t("multipath.not-configured")]);
@@ -140,6 +140,7 @@ export class Detail {
     const age = (cell.age_seconds ?? 0) + (performance.now() - this.#readAt) / 1000;
     const words = [
       known && t(expected === null ? "multipath.paths-count" : "multipath.paths", { usable, expected }),
+      onLastPath({ state: cell.state, usable }) && t("multipath.last-path"),
       known && source === "accepted" && t("multipath.expected-accepted"),
       this.#app.nodes.value?.nodes.some((each) => each.node === node && each.maintenance) && t("multipath.node-maintenance"),
       cell.age_seconds !== null && age > OLD_SECONDS && t("multipath.age", { age: ago(age) }),

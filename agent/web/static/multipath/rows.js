@@ -2,7 +2,7 @@
 
 import { get } from "../api.js";
 import { paced, serially, Store } from "../live.js";
-import { onLastPath } from "./cells.js";
+import { onLastPath, pathsLeft } from "./cells.js";
 import { early } from "./early.js";
 
 const MOST_MARKS = 100;
@@ -36,10 +36,10 @@ function rowOf(brief) {
     expected: brief.expected_nodes ?? [],
     state: brief.state,
     since: brief.since,
+    sinceBefore: brief.since_before === true,
     cells,
     lastPath: all.some(onLastPath),
-    // The fewest usable paths where some are lost; Infinity if none are.
-    fewest: Math.min(...all.filter((cell) => cell.state === "degraded" || onLastPath(cell)).map(({ usable }) => usable ?? Infinity)),
+    fewest: Math.min(...all.map(pathsLeft)),
     // What was remarkable of a node that is not heard is no more than its cell's last known state.
     flags: [...new Set(all.filter(({ last }) => last === null).flatMap(({ flags }) => flags))],
   };
@@ -60,7 +60,6 @@ function received(version) {
 /** The rows by key. Emits `changed` as any store, `nodes` when the nodes or what they are worth changed, `loaded` after the first answer. */
 export class Matrix extends Store {
   version = null;
-  asked = false;
   loaded = false;
   /** Whether the last try to read it failed. */
   failing = false;
@@ -78,7 +77,6 @@ export class Matrix extends Store {
   }
 
   async #try() {
-    this.asked = true;
     try {
       await this.#load();
       this.failing = false;

@@ -2,11 +2,11 @@
 
 import { attr, button, freshId, h, keyed, mark, named, text } from "../dom.js";
 import { columnsOf, Tallies } from "../multipath/columns.js";
-import { Detail } from "../multipath/detail.js";
 import { Grid } from "../multipath/grid.js";
 import { countStates, filters, fits, formatQuery, gentleOrder, nameRanks, ordering, parseQuery, STATES } from "../multipath/query.js";
 import { Matrix } from "../multipath/rows.js";
 import { isDown, LAST_PATH, stateWord } from "../multipath/cells.js";
+import { detailModule } from "../panels.js";
 import { compare, number, t, time } from "../strings.js";
 
 const TYPING_MS = 150;
@@ -33,7 +33,7 @@ class Multipath {
     this.#matrix = app.matrix ??= new Matrix(app.live, app.failed);
     this.#grid = new Grid({
       rows: (key) => this.#matrix.get(key),
-      openRow: (row) => new Detail(app, row),
+      openRow: (row) => detailOf(app, row),
       sorted: (column) => this.#sort(column),
       moved: () => {
         this.#arrange();
@@ -246,6 +246,29 @@ class Multipath {
     };
     port2.postMessage(null);
   }
+}
+
+/** The content of an open row, which comes as soon as its modules are there. */
+function detailOf(app, first) {
+  const element = h("div");
+  let row = first;
+  let detail = null;
+  detailModule().then(({ Detail }) => {
+    if (row === null) return;
+    detail = new Detail(app, row);
+    element.append(detail.element);
+  }, () => element.append(h("p", { class: "detail fault", role: "alert" }, t("shell.panel-failed"), button(t("shell.reload"), () => location.reload()))));
+  return {
+    element,
+    update(now) {
+      row = now;
+      detail?.update(now);
+    },
+    close() {
+      row = null;
+      detail?.close();
+    },
+  };
 }
 
 function select(label, changed) {

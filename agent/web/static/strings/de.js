@@ -91,6 +91,7 @@ export default {
   "multipath.open": "Pfade von {name} zeigen",
   "multipath.close": "Pfade von {name} verbergen",
   "multipath.since": "{state} seit {since}",
+  "multipath.since-before": "{state} schon vor {since}",
   "multipath.wwid": "WWID",
   "multipath.expected-on": "Erwartet auf",
   "multipath.nobody": "keinem Knoten",

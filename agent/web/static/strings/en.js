@@ -91,6 +91,7 @@ export default {
   "multipath.open": "Show the paths of {name}",
   "multipath.close": "Hide the paths of {name}",
   "multipath.since": "{state} since {since}",
+  "multipath.since-before": "{state} since before {since}",
   "multipath.wwid": "WWID",
   "multipath.expected-on": "Expected on",
   "multipath.nobody": "no node",
