@@ -289,7 +289,6 @@ def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: A
         expect(page.locator(".head.array")).to_be_visible(visible=width == 1920)
         expect(wheres).to_have_text(["n16 0/4, +1", "n15 1/4, +2", "n3 1/1", "n1 2/4", "n1 3/4", "n2 unknown"])
         assert page.locator(".lun-where, .lun-where > *").evaluate_all("(all) => all.every((e) => e.scrollWidth <= e.clientWidth)")
-        page.screenshot(path=f"/tmp/w/grid-{width}.png")
     accessible(page)
     row(page, "f-one").locator("button.lun").press("ArrowRight")
     expect(cell(page, "f-one", 1)).to_be_focused()
