@@ -149,6 +149,7 @@ LIMITS: dict[str, Limit] = {
     "backup_row_bytes": Limit(128 * MIB, "bytes", "a backup is written and read one row at a time", "backup or restore refused"),
     "person_chars": Limit(64, "characters", "the name of the person in an edit, as it is written and shown", "cut"),
     "people": Limit(256, "users", "names of those who write here, kept so that no edit waits for one", "oldest forgotten"),
+    "search_characters": Limit(512, "characters", "what is sought among LUNs", "refused"),
     "history_answer_bytes": Limit(4 * MIB, "bytes", "one answer with edits of the history", "the rest is on the next page"),
     "applied_clock": Limit(256, "actors", "a node's apply cell tells up to which edits it applied", "not told: digests are compared"),
     "events_in_memory": Limit(1_000, "events", "what readers are answered from; older ones are read from the database", "oldest forgotten"),

@@ -34,6 +34,7 @@ from agent.api.operations import (
     options,
     overrides,
     recording,
+    search,
     storages,
     trust,
     web,
@@ -69,6 +70,7 @@ OPERATIONS: tuple[Operation, ...] = (
     *events.OPERATIONS,
     *alerts.OPERATIONS,
     *recording.OPERATIONS,
+    *search.OPERATIONS,
     *web.OPERATIONS,
     Operation("GET", "/v1/openapi.json", get_openapi, "This API as an OpenAPI document"),
 )

@@ -72,6 +72,7 @@ class History:
         self._writer = writer
         self._archive = archive
         self._one_at_a_time = asyncio.Lock()
+        self._aliases: tuple[Vector, dict[str, set[str]]] = ({}, {})
 
     async def page(self, key: str | None, most: int, cursor: str | None = None) -> dict[str, Any]:
         """The newest edits, of `key` alone if one is given, from below `cursor` on; fewer than `most` if they grow long.
@@ -116,6 +117,19 @@ class History:
             return None
         _, actor, counter = max(ranks)
         return Dot(actor, counter)
+
+    async def aliases(self) -> Mapping[str, set[str]]:
+        """Every alias that a known edit gave to a LUN, by WWID. Read anew only after an edit: a search asks while somebody types."""
+        async with self._one_at_a_time:
+            replica = self._engine.replica
+            if (clock := dict(replica.fold.clock)) != self._aliases[0]:
+                found: dict[str, set[str]] = {}
+                async for signed in self._edits(replica):
+                    for key, value in () if replica.is_void(signed) else signed.edit.changes.items():
+                        if value and value.get("alias") and key.startswith(WWID_PREFIX):
+                            found.setdefault(key.removeprefix(WWID_PREFIX), set()).add(value["alias"])
+                self._aliases = (clock, found)
+            return self._aliases[1]
 
     async def one(self, text: str) -> dict[str, Any]:
         """One edit, whole. `digest` is that of the document that a revert of it changes. UsageError: `not-found`, `history-gone`, …"""

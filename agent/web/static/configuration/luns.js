@@ -1,6 +1,7 @@
 // The allow-listed LUNs: a table with the name and the switch of each in place, its options below it, and LUNs that are seen and not listed.
 
 import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
+import { Finder } from "../finder.js";
 import { stateWord } from "../multipath/cells.js";
 import { compare, size, t } from "../strings.js";
 import { WWID } from "./draft.js";
@@ -31,6 +32,7 @@ export class Luns {
     this.seen = new Seen({ app, draft });
     this.search = h("input", { type: "search", class: "search", placeholder: t("configuration.find-lun"), "aria-label": t("configuration.find-lun"), autocomplete: "off", spellcheck: "false" });
     this.search.addEventListener("input", () => this.#find(this.search.value));
+    this.finder = new Finder(app, this.search, () => this.#paint());
     this.count = h("p", { class: "muted", role: "status" });
     this.body = h("tbody");
     this.table = h("table", { class: "plain luns-table", "aria-label": t("configuration.luns") },
@@ -39,7 +41,7 @@ export class Luns {
     this.more = button(t("configuration.show-more"), () => this.#showMore(), { hidden: true });
     this.none = h("p", { class: "muted", hidden: true });
     this.element = h("div", { class: "part" }, this.seen.element,
-      h("div", { class: "row-of-controls" }, this.search, this.count), h("div", { class: "card scrolls" }, this.table), this.none, this.more);
+      h("div", { class: "row-of-controls" }, this.search, this.count), this.finder.element, h("div", { class: "card scrolls" }, this.table), this.none, this.more);
   }
 
   update(faults, locked) {
@@ -70,6 +72,7 @@ export class Luns {
 
   #find(words) {
     this.#words = words.toLowerCase();
+    this.finder.follow();
     this.#most = STEP;
     this.#paint();
   }
@@ -106,7 +109,7 @@ export class Luns {
       const seen = this.#matrixRow(key);
       const said = [this.#draft.base.get(key), this.#draft.get(key)].flatMap((options) => [options?.alias, options?.comment]);
       const hay = [key, ...said, seen?.array, ...(seen?.expected ?? []), ...(seen?.storages ?? [])].join("\n").toLowerCase();
-      return words.every((word) => hay.includes(word));
+      return this.finder.means(key.slice(WWID.length)) || words.every((word) => hay.includes(word));
     };
     return words.length ? this.#sorted().filter(fits) : this.#sorted();
   }

@@ -2,6 +2,7 @@
 
 import { get } from "../api.js";
 import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
+import { Finder } from "../finder.js";
 import { serially } from "../live.js";
 import { compare, size, t } from "../strings.js";
 import { WWID } from "./draft.js";
@@ -47,6 +48,7 @@ export class Seen {
       this.#words = this.search.value.toLowerCase();
       this.#paint();
     });
+    this.finder = new Finder(app, this.search, () => this.#paint());
     this.pattern = h("input", { type: "text", placeholder: t("configuration.seen-pattern"), "aria-label": t("configuration.seen-pattern"), autocomplete: "off", spellcheck: "false", maxlength: 120 });
     this.pattern.addEventListener("input", () => this.#paint());
     this.name = button(t("configuration.seen-name"), () => this.#nameChosen());
@@ -67,9 +69,9 @@ export class Seen {
       event.preventDefault();
       this.#addTyped();
     });
-    this.finder = h("div", { class: "row-of-controls" }, this.search, h("label", { class: "pick" }, this.all, t("configuration.seen-all")));
+    this.above = h("div", { class: "row-of-controls" }, this.search, h("label", { class: "pick" }, this.all, t("configuration.seen-all")));
     this.controls = h("div", { class: "row-of-controls" }, this.pattern, this.name, this.add);
-    this.box = h("details", { class: "seen-box", open: true }, h("summary", {}, this.title), this.none, this.finder, this.table, this.some, this.controls);
+    this.box = h("details", { class: "seen-box", open: true }, h("summary", {}, this.title), this.none, this.above, this.finder.element, this.table, this.some, this.controls);
     this.element = h("section", { class: "card seen", "aria-label": t("configuration.seen") },
       this.box, h("details", {}, h("summary", {}, t("configuration.add-typed")), this.typed));
   }
@@ -115,7 +117,7 @@ export class Seen {
     for (const wwid of this.#chosen) if (!there.has(wwid)) this.#chosen.delete(wwid);
     text(this.title, offered.length ? t("configuration.seen-title", { n: offered.length }) : t("configuration.seen"));
     keyed(this.body, found.slice(0, MOST), ({ wwid }) => wwid, ({ wwid }) => this.#row(wwid), (row, lun) => this.#update(row, lun));
-    this.finder.hidden = this.controls.hidden = offered.length === 0;
+    this.above.hidden = this.controls.hidden = offered.length === 0;
     // Once: whoever opens or closes it then has decided.
     if (offered.length && this.#folded === null) this.box.open = !(this.#folded = offered.length > FEW);
     this.none.hidden = offered.length > 0;
@@ -167,7 +169,7 @@ export class Seen {
   #found(offered) {
     const words = this.#words.split(/\s+/).filter(Boolean);
     const hay = (lun) => [lun.wwid, this.#names.get(lun.wwid), arrayOf(lun), ...Object.keys(lun.nodes)].join("\n").toLowerCase();
-    return offered.filter((lun) => words.every((word) => hay(lun).includes(word)) || document.activeElement?.closest("tr")?.dataset.wwid === lun.wwid);
+    return offered.filter((lun) => this.finder.means(lun.wwid) || words.every((word) => hay(lun).includes(word)) || document.activeElement?.closest("tr")?.dataset.wwid === lun.wwid);
   }
 
   /** Choose all that are shown, or none of them. */

@@ -34,15 +34,15 @@ export function objectsOf(event) {
   return [...found.values()];
 }
 
-/** The test whether an event fits. `nameOf` gives a LUN's name, `wordsOf` what is shown. Every word of the text must be found somewhere. */
-export function fits({ kind, node, object, text }, nameOf, wordsOf) {
+/** The test whether an event fits. `nameOf` gives a LUN's name, `wordsOf` what is shown, `means` whether a WWID is the object. Every word must be found. */
+export function fits({ kind, node, object, text }, nameOf, wordsOf, means) {
   const kinds = kind && new Set(Object.hasOwn(GROUPS, kind) ? GROUPS[kind] : [kind]);
   const wanted = object.trim().toLowerCase();
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (event) => {
     if (kinds && !kinds.has(event.kind) && !(event.kind === "more" && kinds.has(event.of))) return false;
     if (node && event.node !== node && event.author !== node) return false;
-    if (wanted && !objectsOf(event).some(({ type, id }) => names(type, id, nameOf).some((name) => name.includes(wanted)))) return false;
+    if (wanted && !objectsOf(event).some(({ type, id }) => means(id.replace(/^wwid\//, "")) || names(type, id, nameOf).some((name) => name.includes(wanted)))) return false;
     if (!words.length) return true;
     const hay = [event.kind, event.message, wordsOf(event), nodeOf(event)].join("\n").toLowerCase();
     return words.every((word) => hay.includes(word));

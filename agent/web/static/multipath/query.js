@@ -1,14 +1,12 @@
 // Which rows are shown and in which order: pure functions of rows and of the parameters in the address.
 
 import { compare, compareLuns } from "../strings.js";
-import { gravityOf } from "./cells.js";
+import { gravityOf, LAST_PATH } from "./cells.js";
 
 /** The states of a LUN, worst first. */
 export const STATES = ["failed", "partial", "degraded", "unknown", "pending", "healthy", "unused"];
 /** The states of a cell, worst first. */
 export const CELL_STATES = ["failed", "missing", "degraded", "unknown", "pending", "unexpected", "healthy", "absent"];
-/** What can be asked for beside the states: one path is left on some node. */
-const LAST_PATH = "last-path";
 const CHOICES = [...STATES, LAST_PATH];
 const RANK = new Map(STATES.map((state, rank) => [state, rank]));
 const CELL_RANK = new Map(CELL_STATES.map((state, rank) => [state, rank]));
@@ -55,14 +53,14 @@ export function formatQuery({ states, storage, array, text, sort, down }) {
 /** Whether a query leaves anything out. */
 export const filters = ({ states, storage, array, text }) => states.size > 0 || Boolean(storage || array || text.trim());
 
-/** The test whether a row fits; `states` are left aside if `anyState`. Every word must be found somewhere. */
-export function fits({ states, storage, array, text }, { anyState = false } = {}) {
+/** The test whether a row fits; `states` are left aside if `anyState`. Every word must be found somewhere, unless the text `means` its WWID. */
+export function fits({ states, storage, array, text }, { anyState = false, means = () => false } = {}) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (row) => {
     if (!anyState && states.size && !states.has(RANK.has(row.state) ? row.state : "unknown") && !(row.lastPath && states.has(LAST_PATH))) return false;
     if (storage && !row.storages.includes(storage)) return false;
     if (array && row.array !== array) return false;
-    if (!words.length) return true;
+    if (!words.length || means(row.id)) return true;
     const hay = [row.id, row.alias, row.array, ...row.storages, ...row.cells.keys()].join("\n").toLowerCase();
     return words.every((word) => hay.includes(word));
   };

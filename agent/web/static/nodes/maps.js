@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, freshId, h, keyed, mark, named, text } from "../dom.js";
+import { Finder } from "../finder.js";
 import { stateWord } from "../multipath/cells.js";
 import { cellRank } from "../multipath/query.js";
 import { flagsOf, queueingText } from "../multipath/remarks.js";
@@ -48,12 +49,13 @@ export class Maps {
       this.#shown = PAGE;
       this.#paint();
     });
+    this.finder = new Finder(app, this.search, () => this.#paint(), { node });
     this.list = h("ul", { class: "maps" });
     this.more = button(t("nodes.maps.more"), () => this.#showMore(), { class: "small", hidden: true });
     const id = freshId("maps");
     attr(this.list, "aria-labelledby", id);
     this.element = h("section", { class: "maps-part" },
-      h("div", { class: "row-of-controls" }, h("h2", { id }, t("nodes.maps.title")), this.summary, this.search), this.list, this.more);
+      h("div", { class: "row-of-controls" }, h("h2", { id }, t("nodes.maps.title")), this.summary, this.search), this.finder.element, this.list, this.more);
     // The matrix may change many times a second; the maps of a node are long.
     this.#soon = paced(serially(() => this.#read(), (fault) => app.failed(fault), () => this.#active), LEAST_GAP_MS);
     this.#ends = ["matrix", "resumed", "node"].map((kind) => app.live.on(kind, () => this.#active && this.#soon()));
@@ -68,6 +70,7 @@ export class Maps {
 
   close() {
     this.active = false;
+    this.finder.close();
     for (const end of this.#ends) end();
   }
 
@@ -85,10 +88,10 @@ export class Maps {
     const words = this.search.value.toLowerCase().split(/\s+/).filter(Boolean);
     const fits = (map) => {
       const hay = [map.wwid, map.alias, map.vendor, map.product, map.device, stateWord(map.state), ...flagsOf(map).map((flag) => flag.text)].join("\n").toLowerCase();
-      return words.every((word) => hay.includes(word));
+      return this.finder.means(map.wwid) || words.every((word) => hay.includes(word));
     };
     const found = this.#maps.filter(fits);
-    this.search.hidden = this.#maps.length <= 5 && !words.length;
+    this.search.hidden = this.#maps.length <= 1 && !words.length;
     text(this.summary, words.length ? t("nodes.maps.summary-found", { found: found.length, n: this.#maps.length }) : this.#maps.length ? t("nodes.maps.summary", { n: this.#maps.length }) : t("nodes.maps.none"));
     keyed(this.list, found.slice(0, this.#shown), ({ wwid }) => wwid, ({ wwid }) => this.#item(wwid), (item, map) => this.#paintItem(item, map));
     this.more.hidden = found.length <= this.#shown;

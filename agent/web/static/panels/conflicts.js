@@ -3,6 +3,8 @@
 import { get } from "../api.js";
 import { Card } from "../conflicts/card.js";
 import { h, keyed, text } from "../dom.js";
+import { Finder } from "../finder.js";
+import { keyName } from "../history/keys.js";
 import { serially } from "../live.js";
 import { lunNames } from "../names.js";
 import { t } from "../strings.js";
@@ -25,7 +27,11 @@ class Conflicts {
     this.summary = h("p", { class: "muted", role: "status" }, t("conflicts.loading"));
     this.what = h("p", { class: "muted prose" }, t("conflicts.what"));
     this.list = h("ul", { class: "conflict-list" });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("conflicts.title")), this.summary), this.what, this.list);
+    this.search = h("input", { type: "search", class: "search", placeholder: t("history.search"), "aria-label": t("history.search"), autocomplete: "off", spellcheck: "false" });
+    this.finder = new Finder(app, this.search, () => this.#paint());
+    this.search.addEventListener("input", () => this.#paint());
+    this.controls = h("div", { class: "row-of-controls", role: "search", hidden: true }, this.search);
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("conflicts.title")), this.summary), this.what, this.controls, this.finder.element, this.list);
     app.conflicts.on("changed", () => this.#paint());
     app.conflicts.on("failed", app.failed);
     this.#names.on("changed", () => this.#paint());
@@ -35,6 +41,8 @@ class Conflicts {
 
   show({ key = "" }) {
     this.#wanted = key;
+    if (key) this.search.value = "";
+    this.finder.follow();
     this.#paint();
   }
 
@@ -58,7 +66,12 @@ class Conflicts {
       if (conflict.ended) this.#card(conflict.key).end(locked);
       else this.#card(conflict.key).update(conflict, locked);
     });
-    text(this.summary, found.length ? t("conflicts.summary", { n: found.length }) : t("conflicts.none"));
+    const word = this.search.value.trim().toLowerCase();
+    const fits = (key) => this.finder.means(key.replace(/^wwid\//, "")) || `${key} ${keyName(key, this.#names)}`.toLowerCase().includes(word);
+    for (const [key, card] of this.#cards) card.element.hidden = !fits(key) && !card.typing;
+    this.controls.hidden = found.length === 0 && !word;
+    const summary = found.length ? t("conflicts.summary", { n: found.length }) : t("conflicts.none");
+    text(this.summary, word ? `${summary} · ${t("history.found", { n: [...there].filter(fits).length })}` : summary);
     this.what.hidden = found.length === 0;
     if (this.#wanted) {
       this.#cards.get(this.#wanted)?.focus();

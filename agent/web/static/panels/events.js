@@ -2,6 +2,7 @@
 
 import { attr, button, freshId, h, keyed, named, text, visible } from "../dom.js";
 import { courses, folded } from "../events/fold.js";
+import { Finder } from "../finder.js";
 import { EventLog } from "../events/log.js";
 import { filters, fits, formatQuery, GROUPS, lookOf, nodeOf, objectsOf, parseQuery } from "../events/query.js";
 import { courseWords, wordsOf } from "../events/words.js";
@@ -73,6 +74,7 @@ class Events {
     const list = freshId("objects");
     this.objects = h("datalist", { id: list });
     this.object = this.#typed("object", t("events.object"), { list });
+    this.finder = new Finder(this.#app, this.object, () => this.#paint(), { all: true });
     this.text = this.#typed("text", t("events.text"));
     this.reset = button(t("events.reset"), () => this.#ask(parseQuery({})), { class: "quiet", hidden: true });
     this.hold = button(t("events.hold"), () => this.#hold(), { "aria-pressed": "false" });
@@ -82,7 +84,7 @@ class Events {
     root.append(
       h("div", { class: "panel-head" }, h("h1", {}, t("events.title")), this.summary),
       h("div", { class: "row-of-controls", role: "search", "aria-label": t("events.filters") }, this.kind, this.node, this.object, this.objects, this.text, this.reset, this.hold),
-      this.empty, this.list, h("div", { class: "row-of-controls" }, this.more));
+      this.finder.element, this.empty, this.list, h("div", { class: "row-of-controls" }, this.more));
     this.#nodes();
   }
 
@@ -127,6 +129,7 @@ class Events {
 
   /** What is sought is sought in all that the agent keeps. */
   #search() {
+    this.finder.follow();
     if (this.#visible && filters(this.#query) && this.#log.loaded) this.#log.loadAll();
   }
 
@@ -147,7 +150,7 @@ class Events {
   #paint() {
     if (!this.#visible || !this.#log.loaded) return;
     const all = this.#log.list();
-    const fit = fits(this.#query, (wwid) => this.#names.of(wwid), (event) => wordsOf(event, this.#names).words);
+    const fit = fits(this.#query, (wwid) => this.#names.of(wwid), (event) => wordsOf(event, this.#names).words, this.finder.means);
     const found = all.filter(fit);
     const due = ({ cursor }) => this.#held === null || cursor <= this.#held;
     const ofEdits = courses(all.filter(due));

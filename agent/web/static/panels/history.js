@@ -2,6 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
+import { Finder } from "../finder.js";
 import { Entry } from "../history/entry.js";
 import { forHosts, keyName, short, summary } from "../history/keys.js";
 import { Rollout } from "../history/rollout.js";
@@ -53,6 +54,7 @@ class History {
     this.#key = key;
     this.#words = q.trim().toLowerCase();
     if (document.activeElement !== this.search) this.search.value = key;
+    this.finder.follow();
     if (document.activeElement !== this.text) this.text.value = q;
     this.reset.hidden = !key && !q;
     if (edit) this.#open.add(edit);
@@ -86,6 +88,7 @@ class History {
     this.keys = h("datalist", { id: list });
     this.search = h("input", { type: "search", class: "search", list, placeholder: t("history.search"), "aria-label": t("history.search"), autocomplete: "off", spellcheck: "false" });
     this.search.addEventListener("change", () => this.#ask(this.search.value.trim()));
+    this.finder = new Finder(this.#app, this.search, () => {}, { all: true });
     this.text = h("input", { type: "search", class: "search", placeholder: t("history.text"), "aria-label": t("history.text"), autocomplete: "off", spellcheck: "false" });
     this.text.addEventListener("input", () => {
       clearTimeout(this.#typing);
@@ -100,7 +103,7 @@ class History {
     });
     this.list = h("ol", { class: "card openable", "aria-label": t("history.list"), hidden: true });
     this.more = button(t("history.older"), () => this.#older(), { hidden: true });
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("history.title")), this.summary), this.card, form, this.fault, this.list, h("div", { class: "row-of-controls" }, this.more));
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("history.title")), this.summary), this.card, form, this.finder.element, this.fault, this.list, h("div", { class: "row-of-controls" }, this.more));
   }
 
   #ask(key) {
@@ -123,6 +126,7 @@ class History {
     this.text.value = "";
     this.#seek();
     this.search.value = "";
+    this.finder.follow();
     this.#ask("");
     this.search.focus();
   }

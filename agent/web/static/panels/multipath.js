@@ -1,6 +1,7 @@
 // Cluster → Multipath: how many LUNs are in which state, which nodes have a problem, and the grid of all LUNs on all nodes.
 
 import { attr, button, freshId, h, keyed, mark, named, text } from "../dom.js";
+import { Finder } from "../finder.js";
 import { columnsOf, Tallies } from "../multipath/columns.js";
 import { Grid } from "../multipath/grid.js";
 import { countStates, filters, fits, formatQuery, gentleOrder, nameRanks, ordering, parseQuery, STATES } from "../multipath/query.js";
@@ -83,6 +84,7 @@ class Multipath {
       clearTimeout(this.#typing);
       this.#typing = setTimeout(() => this.#ask({ text: this.search.value }), TYPING_MS);
     });
+    this.finder = new Finder(this.#app, this.search, () => this.#arrange({ anew: true }));
     this.storage = select(t("multipath.storage"), (value) => this.#ask({ storage: value }));
     this.array = select(t("multipath.array"), (value) => this.#ask({ array: value }));
     this.reset = button(t("multipath.reset"), () => this.#ask({ states: new Set(), storage: "", array: "", text: "" }), { class: "quiet", hidden: true });
@@ -93,12 +95,13 @@ class Multipath {
       h("div", { class: "panel-head" }, h("h1", {}, t("multipath.title")), this.summary),
       this.chips,
       h("div", { class: "row-of-controls", role: "search", "aria-label": t("multipath.filters") }, this.search, this.storage, this.array, this.reset, this.resort),
-      this.problems, this.empty, this.#grid.element);
+      this.finder.element, this.problems, this.empty, this.#grid.element);
   }
 
   #controls() {
     for (const chip of this.chips.children) attr(chip, "aria-pressed", this.#query.states.has(chip.dataset.state) ? "true" : "false");
     if (document.activeElement !== this.search) this.search.value = this.#query.text;
+    this.finder.follow();
     this.#options();
     this.reset.hidden = !filters(this.#query);
   }
@@ -154,7 +157,7 @@ class Multipath {
       this.#ranks = nameRanks(rows);
       this.#abouts = new Map(rows.map((row) => [row.key, row.about]));
     }
-    const fit = fits(this.#query);
+    const fit = fits(this.#query, { means: this.finder.means });
     const held = anew ? new Set() : this.#grid.held;
     const shown = rows.filter((row) => fit(row) || held.has(row.key)).sort(ordering(this.#query, this.#ranks)).map(({ key }) => key);
     let order = shown;
@@ -171,7 +174,7 @@ class Multipath {
 
   /** While all must stand `still` no chip comes or goes, which might move the grid. */
   #chips(rows, still) {
-    const counts = countStates(rows.filter(fits(this.#query, { anyState: true })));
+    const counts = countStates(rows.filter(fits(this.#query, { anyState: true, means: this.finder.means })));
     for (const chip of this.chips.children) {
       const count = counts.get(chip.dataset.state);
       text(chip.lastElementChild, number(count));

@@ -31,6 +31,21 @@ export default {
   "api.late-hint": "sind in diesem Browser viele Fenster dieses Knotens offen, schließen Sie einige: Er hat sechs Verbindungen für alle zusammen",
   "api.failed": "der Agent hat abgelehnt ({status})",
 
+  // -- search
+  "search.what": "Findet auch eine WWID in jeder Schreibweise, eine Seriennummer, ein Gerät (sdb), einen Port, einen früheren Namen",
+  "search.hits": "LUNs, die gemeint sein können",
+  "search.more": "und {n} weitere",
+  "search.take": "Diese LUN",
+  "search.on": "auf {nodes}",
+  "search.removed": "wurde entfernt",
+  "search.by.name": "nach ihrem Namen",
+  "search.by.wwid": "nach ihrer WWID",
+  "search.by.former": "hieß {text}",
+  "search.by.device": "ist {text}",
+  "search.by.serial": "hat die Seriennummer {text}",
+  "search.by.port": "hat einen Pfad über {text}",
+  "search.by.near": "wird fast so geschrieben",
+
   // -- login
   "login.needed": "Sie sind nicht angemeldet.",
   "login.how": "Ein einmaliger Link öffnet diese Seite. Auf dem Knoten:",

@@ -31,6 +31,21 @@ export default {
   "api.late-hint": "if many windows of this node are open in this browser, close some: it has six connections for all of them",
   "api.failed": "the agent refused ({status})",
 
+  // -- search
+  "search.what": "Also finds a WWID in any spelling, a serial number, a device (sdb), a port, a former name",
+  "search.hits": "LUNs that may be meant",
+  "search.more": "and {n} more",
+  "search.take": "This LUN",
+  "search.on": "on {nodes}",
+  "search.removed": "was removed",
+  "search.by.name": "by its name",
+  "search.by.wwid": "by its WWID",
+  "search.by.former": "was called {text}",
+  "search.by.device": "is {text}",
+  "search.by.serial": "has the serial number {text}",
+  "search.by.port": "has a path through {text}",
+  "search.by.near": "is spelled nearly so",
+
   // -- login
   "login.needed": "You are not logged in.",
   "login.how": "A one-time link opens this page. On the node, run:",

@@ -1,0 +1,28 @@
+"""The search among LUNs."""
+
+import asyncio
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from agent.api.requests import json_response
+from agent.api.routes import Operation, Query
+from agent.node import Node
+from agent.picture.search import search
+from agent.picture.told import Moment
+from store.errors import UsageError
+from store.limits import limit
+
+
+async def get_search(node: Node, request: Request) -> Response:
+    """The LUNs that `q` may mean; none for an empty one."""
+    text, most = request.query_params.get("q", ""), limit("search_characters")
+    if len(text) > most:
+        raise UsageError(f"q has {len(text)} characters; at most {most} are sought", code="malformed", hint="give one name or number")
+    former = await node.history.aliases()
+    return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, former, Moment(node.picture))})
+
+
+OPERATIONS = (
+    Operation("GET", "/v1/search", get_search, "LUNs by name, former name, WWID, serial number, device or port", query=(Query("q"),)),
+)

@@ -1,0 +1,50 @@
+"""LUNs are found by whatever people have in hand."""
+
+from typing import Any
+from urllib.parse import quote
+
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell
+
+A = "3624a9370e92ace0b12e941bf000cb4d5"
+NETAPP = "3600a098038314353763f505349676e35"
+EUI = "eui.0025385b71b07e2f"
+
+
+def found(api: Any, text: str) -> list[tuple[str, str]]:
+    return [(hit["wwid"], hit["by"]) for hit in api.get(f"/v1/search?q={quote(text)}")["luns"]]
+
+
+def test_by_what_hosts_and_arrays_call_it(api: Any) -> None:
+    api.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "vmpool"}})
+    path, lost = "fc:0x2100000e1e000101>0x50014380242b0101", "iscsi:10.0.0.21>iqn.2010-06.com.acme:x,10.0.0.15:3260"
+    detail = {"alias": "mpathq", "path_list": [{"id": path}], "missing_paths": [lost], "serials": ["PX77-0815"]}
+    api.observe(
+        Cell(MULTIPATH_MAP, A, "degraded", (), detail, {"sysfs": "dm-3", "devs": {path: "sdar"}}),
+        Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), {"serial": "S4EWNX0", "namespaces": [{"wwid": EUI}]}),
+        Cell(NODE_FACTS, "node", "healthy", (), {"visible": [{"wwid": NETAPP, "paths": 1, "devs": "sda"}]}),
+    )
+    for hit, texts in {
+        (A, "name"): ("VMP", "/dev/mapper/vmpool-part1"),
+        (A, "wwid"): (f"naa.{A[1:].upper()}", f"/dev/disk/by-id/wwn-0x{A[1:]}", bytes.fromhex(A[1:]).hex(" "), A[9:].upper()),
+        (A, "device"): ("sdar", "/dev/sdar1", "dm-3", "sdar n1", "mpathq"),
+        (A, "serial"): ("px77-0815",),
+        (A, "port"): ("21:00:00:0E:1E:00:01:01", "0x50014380242b0101", "10.0.0.15", "iqn.2010-06.com.acme:x"),
+        (A, "near"): ("vmpoll", A.replace("0", "O", 1)),
+        (NETAPP, "wwid"): ("81CSv?PSIgn5",),
+        (NETAPP, "device"): ("sda",),
+        ("nqn.x", "wwid"): (f"nvme-{EUI}",),
+        ("nqn.x", "serial"): ("S4EWNX0",),
+    }.items():
+        for text in texts:
+            assert found(api, text) == [hit], text
+    for text in ("", " ", "sdb", "10.0.0.1", "(.*[", "n1 n1", "\x00", "0x", "wwn-"):
+        assert found(api, text) == [], text
+    assert api.ask("GET", f"/v1/search?q={'x' * 513}").json["code"] == "malformed"
+
+
+def test_by_a_name_that_was_removed_and_given_again(api: Any) -> None:
+    assert found(api, "vm-03") == []
+    api.write("POST", "/v1/config/wwids", {"wwid": A, "options": {"alias": "vm-03"}})
+    api.write("DELETE", f"/v1/config/wwids/{A}")
+    api.write("POST", "/v1/config/wwids", {"wwid": NETAPP, "options": {"alias": "vm-03"}})
+    assert found(api, "vm-03") == [(NETAPP, "name"), (A, "former")]
