@@ -183,6 +183,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         alarms, skew = Alarms(), ClockSkew(engine)
         picture = Picture(engine, skew.known)
         await stack.enter_async_context(picture.terms.kept(DatabaseRecords(database)))
+        await stack.enter_async_context(picture.times.kept(DatabaseRecords(database)))
         for notice in state.notices:
             alarms.raise_alarm(*notice)
 

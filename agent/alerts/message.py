@@ -85,7 +85,8 @@ def _subject(message: Message) -> str:
     still = "still " if message["kind"] == Occasion.REMINDER else ""
     others = len(message["findings"]) + message["more_findings"] - 1
     more = f" (and {others} more)" if others else ""
-    return f"{head} {still}{message['severity'].upper()}: {message['findings'][0]['message']}{more}"
+    last = "one path left: " if message["luns"] and message["luns"][0]["usable"] == 1 else ""
+    return f"{head} {still}{message['severity'].upper()}: {last}{message['findings'][0]['message']}{more}"
 
 
 def _lines(message: Message) -> Iterator[str]:

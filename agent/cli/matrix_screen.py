@@ -8,7 +8,8 @@ from itertools import accumulate
 from typing import Any
 
 from agent.cli.console import Console
-from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY, MISSING, Cell, Painted, aligned, more_nodes, one_line, printable, severity
+from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, aligned, more_nodes, one_line, printable, severity
+from agent.cli.rank import LAST_PATH, cell_rank, lun_rank, on_last_path
 from agent.cli.status_screen import paths_text
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
 from store.codes.table import told, worst_first
@@ -21,6 +22,7 @@ NAME_WIDTH = 33
 _GAP = 2
 _OF_THE_DISK = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
 _SHORT = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
+_SIGNS = {"*": f"*={LAST_PATH}", "(": "(...)=known last"}
 _WELL = ("unexpected", "healthy", "absent")
 _TITLES = {"multipath.map": "", "nvme.subsystem": "", "multipath.apply": "apply "}
 
@@ -29,7 +31,7 @@ def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], ro
     """The lines of the matrix. To fit into `room` lines it leaves out the notes, then the last rows."""
     if not rows:
         return [NOTHING]
-    rows = sorted(rows, key=lambda row: (severity(row.get("state"), LUN_SEVERITY), str(row.get("kind")), _natural(_name(row, aliases))))
+    rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural(_name(row, aliases))))
     width = console.size.columns
     (header, *body), foot = (_whole(console, rows, aliases), []) if console.verbose else _fitted(console, rows, aliases, width)
     foot, notes = _wrapped(foot, width), _wrapped(_notes(rows, aliases), width)
@@ -71,23 +73,27 @@ def _fitted(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], w
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
     hidden = list(troubles.values())[len(columns) - 2 :]
     foot = [f"{more_nodes(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
-    states = {cell.role for column in columns[2:] for cell in column}
-    if legend := ", ".join(f"{word}={state}" for state, word in _SHORT.items() if state in states):
-        foot.append(legend)
+    states = {row["nodes"].get(node, {}).get("state") for node in list(troubles)[: len(columns) - 2] for row in rows}
+    legend = [f"{word}={state}" for state, word in _SHORT.items() if state in states]
+    legend += [words for sign, words in _SIGNS.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
+    if legend:
+        foot.append(", ".join(legend))
     return [[first], *body], foot
 
 
 def _troubles(rows: Sequence[Row]) -> dict[str, bool]:
-    """The nodes, and whether each has trouble. First is who has most of the worst state; then who has most marks."""
+    """The nodes, and whether each has trouble. First is who has the fewest paths, then most of the worst state, then most marks."""
     marked = len(CELL_SEVERITY)
     found: dict[str, Counter[int]] = {node: Counter() for node in {node for row in rows for node in row["nodes"]}}
+    fewest = dict.fromkeys(found, float("inf"))
     for row in rows:
         for node, cell in row["nodes"].items():
-            if cell.get("state") not in _WELL:
+            if cell.get("state") not in _WELL or on_last_path(cell):
+                fewest[node] = min(fewest[node], cell_rank(cell)[0])
                 found[node][severity(cell.get("state"), CELL_SEVERITY)] += 1
             elif _marks(cell):
                 found[node][marked] += 1
-    order = sorted(found, key=lambda node: ([-found[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
+    order = sorted(found, key=lambda node: (fewest[node], [-found[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
     return {node: bool(found[node].keys() - {marked}) for node in order}
 
 
@@ -123,7 +129,12 @@ def _short_cell(cell: Mapping[str, Any] | None) -> Painted:
     if cell is None or state == "absent":
         return Painted("-", "dim")
     words = (paths_text(cell) or "ok") if state == "healthy" else f"{_SHORT.get(state, state)} {paths_text(cell)}".rstrip()
-    return Painted(words + ("!" if _marks(cell) else ""), state)
+    if on_last_path(cell):
+        words += "*"
+    elif isinstance(cell.get("last"), Mapping):
+        was = str(cell["last"].get("state"))
+        words += f"({'ok' if was == 'healthy' else _SHORT.get(was, was)})"
+    return Painted(words + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
 
 
 def _cell(cell: Mapping[str, Any] | None) -> Cell:
@@ -131,7 +142,7 @@ def _cell(cell: Mapping[str, Any] | None) -> Cell:
     if cell is None or state == "absent":
         return Painted("-", "dim")
     words = [state, paths_text(cell)]
-    if words[1] and cell.get("redundancy") == "single":
+    if on_last_path(cell) or (words[1] and cell.get("redundancy") == "single"):
         words.append("single")
     if _marks(cell):
         words.append("!")

@@ -20,6 +20,7 @@ from agent.cli.output import (
     size_text,
     text_of,
 )
+from agent.cli.rank import LAST_PATH, cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.cli.selection import EVERYTHING, Selection, is_well
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
@@ -30,6 +31,7 @@ BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12
 FINDINGS_SHOWN = 20
 """What fits one screen; --verbose shows all."""
+_BAD, _LAST, _GOOD = "with trouble", f"with {LAST_PATH}", "healthy or unused"
 
 
 def show_status(console: Console) -> None:
@@ -113,21 +115,20 @@ def _nodes(console: Console, nodes: Collection[Mapping[str, Any]]) -> list[str]:
 
 
 def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -> Iterator[str]:
-    luns = sorted(
-        document.get("luns") or [],
-        key=lambda lun: (severity(lun.get("state"), LUN_SEVERITY), lun.get("alias") or lun.get("wwid")),
-    )
+    luns = sorted(document.get("luns") or [], key=lambda lun: (lun_rank(lun), lun.get("alias") or lun.get("wwid")))
+    groups = [_group(lun) for lun in luns]
     counts = counts_text(document.get("counts") or {}, LUN_SEVERITY)
-    if selection.narrows:
-        counts = f"{len(luns)} selected; the cluster has {counts}"
+    last = sum(bool(last_path_nodes(lun)) for lun in luns)
+    worry = "; " + console.paint(f"{last} with {LAST_PATH}", "single") if last else ""
+    counts = f"{len(luns)} selected{worry}; the cluster has {counts}" if selection.narrows else counts + worry
     yield f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
-    good = [lun for lun in luns if lun.get("state") in ("healthy", "unused")]
-    bad = [lun for lun in luns if lun not in good]
-    bad_shown = len(bad) if console.verbose else BAD_LUNS_SHOWN
-    good_shown = len(good) if console.verbose else max(0, GOOD_LUNS_SHOWN - len(bad))
+    room = {_BAD: BAD_LUNS_SHOWN, _LAST: GOOD_LUNS_SHOWN, _GOOD: max(0, GOOD_LUNS_SHOWN - sum(group != _GOOD for group in groups))}
     rows: list[list[Cell]] = []
     below: list[list[str]] = []
-    for lun in bad[:bad_shown] + good[:good_shown]:
+    for lun, group in zip(luns, groups, strict=True):
+        room[group] -= not console.verbose
+        if room[group] < 0:
+            continue
         state = str(lun.get("state", "unknown"))
         array = " ".join(str(lun[name]).strip() for name in ("vendor", "product") if lun.get(name))
         rows.append(
@@ -139,24 +140,30 @@ def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -
                 array or "-",
             ]
         )
-        below.append(list(_bad_cells(console, lun, also=selection.node if lun in bad else None)) if lun in bad or selection.narrows else [])
+        also = selection.node if group == _BAD else None
+        below.append(list(_bad_cells(console, lun, also=also)) if group != _GOOD or selection.narrows else [])
     for line, detail in zip(aligned(("",) * 5, rows, color=console.colors, indent="  "), below, strict=True):
         yield line
         yield from detail
-    left = len(bad) - len(bad[:bad_shown]), len(good) - len(good[:good_shown])
-    if any(left):
-        parts = [f"{n} more {what}" for n, what in zip(left, ("with trouble", "healthy or unused"), strict=True) if n]
+    if parts := [f"{-left} more {group}" for group, left in room.items() if left < 0]:
         yield f"  and {', '.join(parts)}: pathmesh matrix, or pathmesh status -v"
 
 
+def _group(lun: Mapping[str, Any]) -> str:
+    """Each has its own room on the screen: last paths that are accepted push no trouble off it."""
+    if lun.get("state") not in ("healthy", "unused"):
+        return _BAD
+    return _LAST if last_path_nodes(lun) else _GOOD
+
+
 def _bad_cells(console: Console, lun: Mapping[str, Any], *, also: str | None) -> Iterator[str]:
-    """A line for each node on which the LUN is not healthy, and `also` for this one: state, paths, reasons, lost and failed paths."""
+    """A line for each node on which the LUN is not healthy or has one path, and `also` for this one; below it lost and failed paths."""
     cells = lun.get("nodes") or {}
-    for name, cell in sorted(cells.items(), key=lambda item: (severity(item[1].get("state"), CELL_SEVERITY), item[0])):
+    for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         state = str(cell.get("state", "unknown"))
-        if state in ("healthy", "absent", "unexpected") and name != also:
+        if state in ("healthy", "absent", "unexpected") and name != also and not on_last_path(cell):
             continue
-        words = [f"{printable(name)}:", console.paint(state, state), *_cell_words(console, cell)]
+        words = [f"{printable(name)}:", console.paint(state, state) + ("," if on_last_path(cell) else ""), *_cell_words(console, cell)]
         yield "      " + " ".join(words)
         for path in cell.get("missing_paths") or ():
             yield f"        lost path {printable(str(path))}"
@@ -167,7 +174,9 @@ def _bad_cells(console: Console, lun: Mapping[str, Any], *, also: str | None) ->
 def _cell_words(console: Console, cell: Mapping[str, Any]) -> Iterator[str]:
     redundancy = str(cell.get("redundancy") or "")
     paths = paths_text(cell)
-    if paths and redundancy in ("single", "none"):
+    if on_last_path(cell):
+        yield console.paint(f"{LAST_PATH},", "single")
+    elif paths and redundancy in ("single", "none"):
         yield console.paint(f"redundancy {redundancy},", redundancy)
     if paths:
         yield f"{paths} paths"
@@ -180,6 +189,14 @@ def _cell_words(console: Console, cell: Mapping[str, Any]) -> Iterator[str]:
         yield console.paint("I/O is queued and hangs", "failed")
     if accepted := accepted_text(cell):
         yield accepted
+
+
+def state_text(cell: Mapping[str, Any]) -> str:
+    """A cell's state, with the last known one beside `unknown`, and with a last path."""
+    state = str(cell.get("state", "unknown"))
+    if isinstance(cell.get("last"), Mapping):
+        return f"{state} (was {cell['last'].get('state')})"
+    return f"{state}, {LAST_PATH}" if on_last_path(cell) else state
 
 
 def accepted_text(cell: Mapping[str, Any]) -> str:

@@ -26,7 +26,7 @@ from store.database.rows import Row, fill
 from store.errors import PathmeshError, UnavailableError, UsageError, one_line
 from store.failpoints import reach
 
-OUTDATED = ("applied", "apply", "apply.maps", "apply.owned", "host", "in-effect", "token")
+OUTDATED = ("applied", "apply", "apply.maps", "apply.owned", "host", "in-effect", "since", "token")
 """Kinds of records that do not come back. The host is not as they say: an old journal would be rolled back on it, a purge carried out;
 the note on the host tells what is ours. A token may have been used or revoked since."""
 

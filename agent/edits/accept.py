@@ -7,7 +7,8 @@ from typing import NamedTuple
 from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
-from store.errors import ConflictError, UsageError
+from apply.health.identity import is_lasting, single_failure_domain
+from store.errors import ConflictError, UsageError, listed
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
 from store.health.matrix import Reporter
 from store.replica.clocks import Dot
@@ -21,6 +22,20 @@ class Paths(NamedTuple):
 
     kept: tuple[str, ...]
     given_up: tuple[str, ...]
+    failing: tuple[str, ...] = ()
+    """Those of the kept ones that are not usable."""
+
+    def warning(self) -> str:
+        """What is left, where that is a risk; else empty."""
+        usable, said = [path for path in self.kept if path not in self.failing], []
+        if len(usable) == 1:
+            said.append("one path left: if it fails, the LUN is down there")
+        elif self.given_up and usable:
+            shared = ", all through one port" if single_failure_domain(usable) else ""
+            said.append(f"{len(usable)} usable paths are left of {len(self.kept) + len(self.given_up)}{shared}")
+        if self.failing:
+            said.append(f"there but not usable, and still expected: {listed(self.failing, 3)}")
+        return "; ".join(said)
 
 
 class AcceptedPaths(NamedTuple):
@@ -47,7 +62,7 @@ async def accept(
     dry_run: bool,
     shown: Mapping[str, Sequence[str]] | None = None,
 ) -> AcceptedPaths:
-    """Make the paths that are usable now the expected ones, on these nodes or on all that carry the LUN.
+    """Make the paths that are there now, usable or not, the expected ones, on these nodes or on all that carry the LUN.
 
     A native NVMe subsystem is accepted by its NQN. `by` is the node that was asked. `shown` are the paths by node that whoever accepts was
     shown: exactly these are accepted or nothing. Without `nodes`, those whose state is not known or that see no path at all are left out:
@@ -99,11 +114,13 @@ def _paths(node: str, wwid: str, cell: CellView) -> Paths:
     """What accepting means on one node. UsageError `nothing-usable` if there are paths and none of them can be used."""
     detail = cell.read(MapDetail)
     classes = {path.id: path.cls for path in detail.path_list if path.id}
-    kept = tuple(path for path, found in classes.items() if found in _USABLE)
+    usable = [path for path, found in classes.items() if found in _USABLE]
     visible = max(len(classes), detail.paths["visible"])
-    if visible and not kept:
+    if visible and not usable:
         raise UsageError(f"{node}: no path of LUN {wwid} is usable, of {visible} that are visible", code="nothing-usable", hint=_HIDES)
-    return Paths(kept, tuple(sorted({*classes, *detail.missing_paths} - {*kept})))
+    failing = tuple(path for path in classes if path not in usable and (path in detail.baseline or is_lasting(path)))
+    unlisted = sorted({*detail.baseline} - {*classes, *detail.missing_paths}) if visible > len(classes) else ()
+    return Paths((*usable, *failing, *unlisted), tuple(sorted({*detail.missing_paths} - {*classes})), failing)
 
 
 def _nothing(wwid: str, left_out: Mapping[str, str]) -> UsageError:

@@ -36,6 +36,7 @@ from apply.files.initramfs import Initramfs
 from apply.files.other_owners import other_owners
 from apply.files.places import HostPaths
 from apply.files.render import FRIENDLY, keeping_overrides, render, render_diff
+from apply.health.expected import Baseline
 from apply.health.outcome import ApplyError
 from apply.host.programs import HostPrograms
 from apply.host.sysfs import Sysfs
@@ -142,6 +143,10 @@ class Host:
         """The cells of a poll, with all that is told of storages."""
         cells = self._storages.cells(maps)
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
+
+    async def baselines(self) -> Mapping[str, Baseline]:
+        """The paths that this host expects, by WWID or NQN."""
+        return await self._polling.collector.baselines()
 
     def attach(self, runner: Runner) -> None:
         """Give it the runner that its health goes to."""

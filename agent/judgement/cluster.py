@@ -76,7 +76,8 @@ def judge(evidence: Evidence) -> Judgement:
 
 
 def _of(evidence: Evidence, kind: str) -> Iterator[Finding]:
-    return (each for row in evidence.rows[kind].values() for each in row.findings)
+    rows = sorted((row for row in evidence.rows[kind].values() if row.findings), key=lambda row: row.rank)
+    return (each for row in rows for each in row.findings)
 
 
 def _new(found: Iterable[Finding], told: Iterable[Finding]) -> Iterator[Finding]:

@@ -6,21 +6,18 @@ from dataclasses import replace
 from enum import IntEnum
 from typing import NamedTuple
 
-import msgspec
-
 from agent.judgement.cluster import RESOURCES, Evidence, Judgement, judge
 from agent.judgement.parts import WITH_PATHS
-from apply.cells.multipath_map import MapDetail, PathCounts, no_paths
+from agent.judgement.redundancy import ailing_nodes, usable_paths
+from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
 from store.errors import listed
-from store.health.detail import Detail
-from store.health.matrix import CellState, Reporter, RollUp, Row, ShownCell
+from store.health.matrix import CellState, Reporter, RollUp, Row
 
 _NAMED = 3
 _MESSAGE_CHARACTERS = 200
 _NOT_KNOWN = frozenset({RollUp.UNKNOWN, RollUp.PENDING})
-_HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
 
 
 class Status(IntEnum):
@@ -38,10 +35,6 @@ class Verdict(NamedTuple):
     status: Status
     summary: str
     values: dict[str, int]
-
-
-class _Counted(Detail, frozen=True):
-    paths: PathCounts = msgspec.field(default_factory=no_paths)
 
 
 class _Ailing(NamedTuple):
@@ -72,12 +65,15 @@ def status_of(judged: Judgement) -> Status:
 
 
 def verdict(evidence: Evidence) -> Verdict:
-    """The LUNs with the fewest usable paths are named first, then what else was found."""
+    """The LUNs with the fewest usable paths are named first, then what else was found. A last path is named at every status."""
     judged = standing(evidence)
     rows = [row for kind in WITH_PATHS for row in evidence.rows[kind].values()]
-    values = _values(evidence, judged, rows)
+    paths = {row.id: _paths(row, evidence) for row in rows}
+    values = _values(evidence, judged, rows, [usable for nodes in paths.values() for usable in nodes.values()])
     status = status_of(judged)
     said = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, judged, rows)]
+    if last := [f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _on_last_path(row, paths[row.id]))]:
+        said.append(f"one path left: {listed(last, _NAMED)}")
     if evidence.recent:
         said.append(f"lately: {listed([each.code for each in evidence.recent], _NAMED)}")
     return Verdict(status, "; ".join(said), values)
@@ -86,26 +82,28 @@ def verdict(evidence: Evidence) -> Verdict:
 def lun_verdict(row: Row, evidence: Evidence) -> Verdict:
     """The same of one LUN. That nobody needs it does not make one OK that is nowhere."""
     status, summary, values = verdict(evidence)
-    if status is Status.OK and not any(_usable(row.nodes[node]) for node in evidence.reporters):
+    if status is Status.OK and not any(usable_paths(row.nodes[node]) for node in evidence.reporters):
         status, summary = Status.UNKNOWN, f"{evidence.name_of(row.id)}: not in use, and no usable path is known"
     return Verdict(status, summary, {name: value for name, value in values.items() if not name.startswith("luns")})
 
 
-def _usable(shown: ShownCell) -> int | None:
-    """None where nobody knows."""
-    if shown.cell is not None and shown.state in _HAS_MAP:
-        return shown.cell.read(_Counted).paths["usable"]
-    return 0 if shown.state is CellState.MISSING else None
-
-
-def _values(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> dict[str, int]:
-    states, severities = Counter(row.state for row in rows), Counter(each.severity for each in judged.findings)
-    paths = [
-        usable
-        for row in rows
+def _paths(row: Row, evidence: Evidence) -> dict[str, int]:
+    """The usable paths by node, where they matter and are known."""
+    return {
+        node: usable
         for node, shown in row.nodes.items()
-        if node in evidence.reporters and _needed(row, node) and (usable := _usable(shown)) is not None
-    ]
+        if node in evidence.reporters and _needed(row, node) and (usable := usable_paths(shown)) is not None
+    }
+
+
+def _on_last_path(row: Row, paths: dict[str, int]) -> str:
+    """Where the LUN works by a single path; empty if nowhere."""
+    nodes = [node for node, usable in paths.items() if usable == 1 and row.nodes[node].state in (CellState.HEALTHY, CellState.DEGRADED)]
+    return listed(sorted(nodes), 1) if nodes else ""
+
+
+def _values(evidence: Evidence, judged: Judgement, rows: Sequence[Row], paths: Sequence[int]) -> dict[str, int]:
+    states, severities = Counter(row.state for row in rows), Counter(each.severity for each in judged.findings)
     return {
         "luns": len(rows),
         **{f"luns_{state}": states[state] for state in (RollUp.DEGRADED, RollUp.PARTIAL, RollUp.FAILED, RollUp.UNKNOWN)},
@@ -150,9 +148,8 @@ def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Itera
 
 
 def _ailing(row: Row) -> _Ailing | None:
-    nodes = {node for each in row.findings if each.severity is not Severity.INFO for node in each.nodes if node in row.nodes}
-    known = [(usable, node) for node in nodes if (usable := _usable(row.nodes[node])) is not None]
-    return _Ailing(*min(known), len(known) - 1, row) if known else None
+    known = ailing_nodes(row)
+    return _Ailing(*known[0], len(known) - 1, row) if known else None
 
 
 def _lun_words(ailing: _Ailing, name: str) -> str:

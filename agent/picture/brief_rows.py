@@ -7,12 +7,12 @@ reasons, what its node said last of a cell that is not known now (else null), an
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from agent.picture.cell_view import iso
+from agent.picture.cell_view import Since, known_last
 from agent.picture.config_view import ConfigView
 from apply.cells.multipath_map import MapDetail
 from store.codes.table import worst_first
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
-from store.health.matrix import CellState, Row, ShownCell
+from store.health.matrix import Row, ShownCell
 
 _WITH_PATHS = frozenset({MULTIPATH_MAP, NVME_SUBSYSTEM})
 _COUNTED = 3
@@ -32,8 +32,8 @@ def brief_cell(shown: ShownCell) -> list[Any]:
             detail = cell.read(MapDetail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
             flags = sorted(detail.flags, key=worst_first)
-        if shown.state is CellState.UNKNOWN and cell.state != CellState.UNKNOWN:
-            last = cell.state
+        if (known := known_last(shown)) is not None:
+            last = known.state
     brief: list[Any] = [shown.state.value, usable, expected, list(shown.reasons), last, flags]
     while len(brief) > _COUNTED and not brief[-1]:
         brief.pop()
@@ -53,14 +53,14 @@ def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
     }
 
 
-def brief_row(row: Row, config: Mapping[str, Any], since: float) -> dict[str, Any]:
-    """One row in brief. `config` is what `configured` gave, `since` the wall time since which the row reads as it does."""
+def brief_row(row: Row, config: Mapping[str, Any], since: Since) -> dict[str, Any]:
+    """One row in brief. `config` is what `configured` gave. With `since_before` the row reads so "since before" its `since`."""
     told = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in _WITH_PATHS else {}
     return {
         "kind": row.kind,
         "id": row.id,
         "state": row.state.value,
-        "since": iso(since),
+        **since.json(),
         **told,
         **{name: value for name, value in config.items() if value is not None},
         "cells": {node: brief_cell(shown) for node, shown in row.nodes.items()},

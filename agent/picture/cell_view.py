@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from io import BytesIO
 from math import isfinite
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
@@ -16,7 +16,7 @@ from apply.cells.multipath_apply import APPLIED_CLOCK
 from apply.cells.multipath_map import MapDetail, MapMeasures, ToldAcceptance, listed_paths, no_paths
 from apply.health.classify import PathClass
 from store.codes.maps import IO_HANGS, SUSPENDED
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
 from store.health.detail import read
 from store.health.matrix import CellState, Row, ShownCell
 from store.replica.person import plain_name
@@ -30,6 +30,26 @@ def iso(seconds: float) -> str:
     """Wall time as RFC 3339 text in UTC, to the second; what another node's clock says beyond all time is cut to what can be said."""
     told = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
     return datetime.fromtimestamp(told, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+
+
+class Since(NamedTuple):
+    """Since when a row reads as it does (unix seconds). `before`: it was found so then, and its beginning was not seen."""
+
+    at: float
+    before: bool = False
+
+    def json(self) -> dict[str, Any]:
+        """The members of a row that tell it."""
+        return {"since": iso(self.at), "since_before": self.before}
+
+
+def known_last(shown: ShownCell) -> LastKnown | None:
+    """How an unknown cell read last, whether its node is silent or only that node's multipathd."""
+    cell = shown.cell
+    if cell is None or shown.state is not CellState.UNKNOWN:
+        return None
+    last = last_known(cell) if cell.state == CellState.UNKNOWN else LastKnown(cell.state, cell.reasons)
+    return last if last is not None and last.state else None
 
 
 def failed_paths(detail: MapDetail) -> list[str]:
@@ -77,8 +97,9 @@ def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
         if cell.kind == NVME_SUBSYSTEM:
             document["acked"] = acceptance_json(cell.read(MapDetail).acked)
     document |= {"observed_at": iso(cell.observed_at), "seq": seq}
-    if shown.state is CellState.UNKNOWN and cell.state != CellState.UNKNOWN:
-        document["last"] = {"state": cell.state, "reasons": list(cell.reasons)}
+    told_already = cell.state == CellState.UNKNOWN and "last" in document
+    if not told_already and (last := known_last(shown)) is not None:
+        document["last"] = {"state": last.state, "reasons": list(last.reasons)}
     return document
 
 

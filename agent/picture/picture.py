@@ -17,13 +17,14 @@ from msgspec import UNSET
 
 from agent.judgement.rows import JUDGES, judged_rows
 from agent.picture.brief_rows import brief_row, configured
-from agent.picture.cell_view import row_json
+from agent.picture.cell_view import Since, row_json
 from agent.picture.config_view import ConfigView
 from agent.picture.grounds import Grounds
 from agent.picture.inferred_groups import InferredGroups
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.maintenance import Maintenance
 from agent.picture.proxmox_storages import ProxmoxTold
+from agent.picture.row_times import RowTimes
 from agent.picture.row_versions import Changes, Key, RowVersions
 from agent.picture.shared_texts import SharedTexts
 from agent.picture.terms import Terms
@@ -78,7 +79,7 @@ class Picture(Told):
         self.lun_texts: dict[str, tuple[bytes, tuple[str, ...]]] = {}
         """By WWID: what the status has made of a row. It is dropped here when it is out of date."""
         self._versions = RowVersions()
-        self._since: dict[Key, float] = {}
+        self.times = RowTimes()
         self._grounds = Grounds(self, self.proxmox)
         self._unread = set(engine.exchange.streams)
         """The nodes whose health has moved since rows were marked."""
@@ -261,9 +262,9 @@ class Picture(Told):
         pairs = ((key, (before[key], self._rows[key[0]].get(key[1]))) for key in keys)
         return {key: pair for key, pair in pairs if pair[0] != pair[1]}
 
-    def since(self, kind: str, name: str) -> float:
-        """Wall time (seconds) since which this node has seen the row's present roll-up."""
-        return self._since.get((kind, name), time.time())
+    def since(self, kind: str, name: str) -> Since:
+        """Since when this node has seen the row's present roll-up."""
+        return self.times.of((kind, name))
 
     def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
         """The node's cells as they came, those that are gone too."""
@@ -385,15 +386,15 @@ class Picture(Told):
             self._map_counts.subtract(_states(before))
             self._map_counts.update(_states(row))
         if row is None:
-            del self._rows[kind][name], self._since[key]
+            del self._rows[kind][name]
+            self.times.remove(key)
             self._versions.remove(key, self._version)
             return
         self._rows[kind][name] = row
         self._versions.change([key], self._version)
         if lacking := [node for node, shown in row.nodes.items() if shown.cell is None]:
             self._lacking[key] = lacking
-        if before is None or before.state is not row.state:
-            self._since[key] = time.time()
+        self.times.move(before, row, time.time())
 
     def _drop(self, key: Key) -> None:
         self._encoded.pop(key, None)

@@ -108,7 +108,7 @@ def _lun(node: Node, row: Row, age: Callable[[str], object]) -> dict[str, Any]:
         "size_bytes": _first(detail.size_bytes for detail in told),
         "device": device_path(row.id),
         "state": row.state.value,
-        "since": iso(picture.since(row.kind, row.id)),
+        **picture.since(row.kind, row.id).json(),
         "expected_nodes": sorted(expected.nodes) if expected else [],
         "expected_source": expected.source if expected else "none",
         "consumers": [{"storage": c.storage, "type": c.type, "via": c.via} for c in expected.consumers] if expected else [],

@@ -16,7 +16,7 @@ _FOR_GUESTS = re.compile(r"(docker|podman|virbr|lxcbr|lxdbr|incusbr)\d+|br-[0-9a
 
 
 class Address(NamedTuple):
-    """One address of an interface that is up."""
+    """One address of an interface."""
 
     ip: IPv4Address | IPv6Address
     interface: str
@@ -49,8 +49,8 @@ def reachable(listen: str) -> list[Address]:
     return list({each.ip: each for each in outward if accepts(listen, each.ip)}.values())
 
 
-def present() -> Iterator[Address]:
-    """All addresses; none if the kernel does not tell them."""
+def present(*, down_too: bool = False) -> Iterator[Address]:
+    """All addresses of interfaces that are up, or of all; none if the kernel does not tell them."""
     libc, first = ctypes.CDLL(None), ctypes.c_void_p()
     if libc.getifaddrs(ctypes.byref(first)):
         return
@@ -58,7 +58,11 @@ def present() -> Iterator[Address]:
         place = first.value
         while place:
             entry = _Entry.from_address(place)
-            if entry.address and entry.flags & _IFF_UP and (part := _BYTES.get(ctypes.c_ushort.from_address(entry.address).value)):
+            if (
+                entry.address
+                and (down_too or entry.flags & _IFF_UP)
+                and (part := _BYTES.get(ctypes.c_ushort.from_address(entry.address).value))
+            ):
                 yield Address(ip_address(ctypes.string_at(entry.address + part[0], part[1])), os.fsdecode(entry.name))
             place = entry.next
     finally:

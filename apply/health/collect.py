@@ -267,6 +267,11 @@ class HealthCollector:
             notes.append(f"{len(visible) - MOST} more LUNs are visible")
         return [facts_cell(self.facts, tuple(notes), visible[:PER_CELL], view.wall), *more_cells(visible, view.wall)]
 
+    async def baselines(self) -> dict[str, Baseline]:
+        """What is expected here, by WWID or NQN."""
+        async with self._one_at_a_time:
+            return dict(await self._known_baselines())
+
     async def _known_baselines(self) -> dict[str, Baseline]:
         if self._baselines is None:
             stored = await self._records.load(BASELINES)

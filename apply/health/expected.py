@@ -37,7 +37,7 @@ class Baseline(msgspec.Struct, frozen=True):
     `applied` is the last acceptance's id, so that each is applied once. `absent` maps an identity to the number of hours in which it was
     looked for and not found, and to the last of these (hours since 1970). `priority` is the highest that a path had that served I/O.
     `agreed` is the number of paths that this node and all others knew last. `off` counts as `absent` does the hours in which the LUN was
-    not configured; None while it is.
+    not configured; None while it is. `successors` maps an identity that is not usable to those that came since it was last.
     """
 
     identities: tuple[str, ...] = ()
@@ -49,6 +49,7 @@ class Baseline(msgspec.Struct, frozen=True):
     priority: int = 0
     agreed: int = 0
     off: tuple[int, int] | None = None
+    successors: Mapping[str, tuple[str, ...]] = {}
 
     @property
     def source(self) -> str:
@@ -74,6 +75,8 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
 
     A clock that was set back starts the wait anew instead of stretching it.
     """
+    if baseline.successors and not baseline.successors.keys().isdisjoint(usable):
+        baseline = msgspec.structs.replace(baseline, successors=_successors(baseline, usable, ()))
     starts = baseline.candidates.values()
     none_due = not starts or (max(starts) <= now and now - min(starts) < window)
     if none_due and baseline.candidates.keys() == set(usable).difference(baseline.identities):
@@ -83,7 +86,15 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:
         return baseline
-    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates)
+    successors = _successors(baseline, usable, ready)
+    return msgspec.structs.replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates, successors=successors)
+
+
+def _successors(baseline: Baseline, there: Collection[str], entering: Collection[str]) -> dict[str, tuple[str, ...]]:
+    """A path that was learned cannot be told from an old one later: so it is noted at those that were not `there` when it came."""
+    known = {*baseline.identities, *baseline.before}
+    new = set(entering) - known
+    return {name: found for name in known.difference(there) if (found := _union(baseline.successors.get(name, ()), new))}
 
 
 def forget(baseline: Baseline, present: Collection[str], now: float, days: int) -> Baseline:
@@ -138,7 +149,8 @@ def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     if acceptance.expires and acceptance.expires <= now:
         return msgspec.structs.replace(baseline, applied=acceptance.id)
     before = _union(baseline.identities, baseline.before) if acceptance.expires else ()
-    return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id)
+    successors = _successors(baseline, acceptance.identities, acceptance.identities) if before else {}
+    return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors)
 
 
 def expire(baseline: Baseline, now: float) -> Baseline:

@@ -51,6 +51,12 @@ def identities(
     return result
 
 
+def is_lasting(name: str) -> bool:
+    """Whether a path that fails will have this identity when it works."""
+    found = parse(name)
+    return found.kind is not PathKind.PHANTOM and not found.is_partial
+
+
 def single_failure_domain(names: Iterable[str]) -> bool:
     """Whether two or more paths share one initiator port or one target port; only of transports that name both."""
     near: set[str] = set()

@@ -66,7 +66,8 @@ version of an earlier answer, `resources` holds only the rows that came or chang
 are no more; if that is not known any longer (the agent was restarted, or it is long ago), `whole` is true and all rows come. `kind` alone
 goes together with it. `GET /v1/events?matrix=true` tells when to ask.
 
-With `brief=true` rows say what a table shows. A row has `since`, the time since which it reads as it does; that of a LUN has `alias`,
+With `brief=true` rows say what a table shows. A row has `since`, the time since which it reads as it does, and `since_before`, which
+is true if it was found so then and may have begun earlier (LUNs of the status have both too). That of a LUN has `alias`,
 `vendor`, `product`, `size_bytes`, `configured`, `storages` and `expected_nodes`. Instead of `nodes` it has `cells`, a list for each node:
 state, usable paths, expected paths (null where there is none), then, if there is something to say, the reasons, the state that was known
 last of a cell that is not known now (else null), and the flags, worst first.

@@ -150,6 +150,8 @@ class Row(msgspec.Struct, frozen=True):
     state: RollUp
     nodes: dict[str, ShownCell]
     findings: tuple[Finding, ...] = ()
+    rank: float = float("inf")
+    """Of rows with findings, the lowest is named first."""
 
 
 class Sources(msgspec.Struct, frozen=True):

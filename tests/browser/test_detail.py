@@ -141,14 +141,14 @@ def test_accepting_names_the_paths_and_is_told_afterwards(cluster: Any, visit: A
     page = visit(n1).page
     found = card(opened(page, LUN_B), "n3")
     n3.ask_host(f"del path {device(1, 2)}")
-    page.get_by_role("button", name="Accept on n3").click()
+    page.get_by_role("button", name="Expect fewer paths on n3").click()
     dialog = page.get_by_role("dialog")
     assert parts(dialog, "n3") == {"active": [ends(n3, 1)], "lost": [ends(n3, 2)]}
     assert dialog.locator(".accept-list section").count() == 1
     dialog.get_by_label("Reason").fill("port 2 is <b>being</b> replaced")
-    dialog.get_by_label("Holds").select_option("1d")
+    assert dialog.get_by_label("Holds").input_value() == "1d" and "One path left: if it fails" in dialog.inner_text()
     accessible(page)
-    dialog.get_by_role("button", name="Accept", exact=True).click()
+    dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     line = found.locator(".reasons li", has_text="accepted by")
     line.wait_for()
     assert LATER.fullmatch(line.inner_text()), line.inner_text()
@@ -165,7 +165,7 @@ def test_what_is_accepted_is_what_the_dialog_shows(cluster: Any, visit: Any) -> 
     page = visit(n1, allowed=("409",)).page
     opened(page, LUN_B)
     n3.ask_host(f"del path {device(1, 2)}")
-    page.get_by_role("button", name="Accept on n3").click()
+    page.get_by_role("button", name="Expect fewer paths on n3").click()
     dialog = page.get_by_role("dialog")
     assert parts(dialog, "n3") == {"active": [ends(n3, 1)], "lost": [ends(n3, 2)]}
     dialog.get_by_label("Reason").fill("typed")
@@ -174,12 +174,12 @@ def test_what_is_accepted_is_what_the_dialog_shows(cluster: Any, visit: Any) -> 
     wait_for("n1 sees the path again", lambda: _cell(n1, LUN_B, "n3")["paths"]["usable"] == 2, 10)
     n3.ask_host(f"del path {device(1, 1)}")
     wait_for("n1 sees that the other is lost", lambda: _cell(n1, LUN_B, "n3")["paths"]["usable"] == 1, 10)
-    dialog.get_by_role("button", name="Accept", exact=True).click()
+    dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     dialog.locator(".fault:has-text('The paths have changed meanwhile')").wait_for()
     assert acks(n1).get(f"ack/n3/{LUN_B}") == before, "nothing was written"
     assert parts(dialog, "n3") == {"active": [ends(n3, 2)], "lost": [ends(n3, 1)]}
     assert dialog.get_by_label("Reason").input_value() == "typed"
-    dialog.get_by_role("button", name="Accept", exact=True).click()
+    dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     dialog.wait_for(state="detached")
     assert acks(n1)[f"ack/n3/{LUN_B}"]["paths"] == path_id(n3, 2)
 
@@ -193,13 +193,13 @@ def test_a_failure_is_not_accepted_away(cluster: Any, visit: Any, accessible: An
     page = visit(n1, allowed=("422",)).page
     detail = opened(page, LUN_B)
     n3.ask_host(f"del path {device(1, 2)}")
-    offered = page.get_by_role("button", name="Accept on n3")
+    offered = page.get_by_role("button", name="Expect fewer paths on n3")
     offered.click()
     dialog = page.get_by_role("dialog")
     before = acks(n1)
     n3.ask_host(f"fail path {device(1, 1)}")
     wait_for("n1 sees that none is usable", lambda: _cell(n1, LUN_B, "n3")["paths"]["usable"] == 0, 10)
-    dialog.get_by_role("button", name="Accept", exact=True).click()
+    dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     fault = dialog.locator(".fault:has-text('no path of LUN')")
     fault.wait_for()
     assert "that would hide a failure" in fault.inner_text() and acks(n1) == before
@@ -215,13 +215,13 @@ def test_on_all_nodes_and_in_german(cluster: Any, visit: Any, accessible: Any) -
     opened(page, LUN_A)
     for each in (n2, n3):
         each.ask_host(f"del path {device(0, 2)}")
-    page.get_by_role("button", name="Auf allen Knoten übernehmen").click()
+    page.get_by_role("button", name="Weniger Pfade erwarten auf allen Knoten").click()
     dialog = page.get_by_role("dialog")
     assert parts(dialog, "n2") == {"active": [ends(n2, 1)], "lost": [ends(n2, 2)]}
     assert dialog.locator(".accept-list h3").all_inner_texts() == ["n2", "n3"], "nothing is accepted where nothing is lost"
     assert "1 Pfad wird aufgegeben:" in dialog.inner_text()
     accessible(page)
-    dialog.get_by_role("button", name="Übernehmen", exact=True).click()
+    dialog.get_by_role("button", name="Weniger Pfade erwarten", exact=True).click()
     dialog.wait_for(state="detached")
     assert {key: ack["paths"] for key, ack in acks(n1).items() if key.endswith(LUN_A)} == {
         f"ack/{each.name}/{LUN_A}": path_id(each, 1) for each in (n2, n3)

@@ -124,12 +124,12 @@ def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster:
     assert card.locator("h3").get_attribute("data-same") == other.get_attribute("data-same") == "yes"
     accessible(page)
     screenshot(page, "multipath-paths")
-    page.get_by_role("button", name="Accept on n3").click()
+    page.get_by_role("button", name="Expect fewer paths on n3").click()
     dialog = page.get_by_role("dialog")
     assert "1 path stays expected:" in dialog.inner_text() and "1 path is given up:" in dialog.inner_text()
     accessible(page)
     dialog.get_by_label("Reason").fill("cable moved")
-    dialog.get_by_role("button", name="Accept", exact=True).click()
+    dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
     page.wait_for_selector(".path[data-state=lost]", state="detached")
     assert card.locator("h3").get_attribute("data-same") == "yes"
     edits = n1.get("/v1/history")["edits"]

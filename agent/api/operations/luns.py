@@ -1,5 +1,6 @@
 """LUNs: those that nobody has allowed yet, one with its paths, and which paths it should have."""
 
+import asyncio
 from typing import Annotated, Any
 
 import msgspec
@@ -10,6 +11,8 @@ from starlette.responses import Response
 from agent.api.requests import body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation
 from agent.edits.accept import accept, no_more
+from agent.edits.adapters import accept_adapter
+from agent.host.ports import host_ports
 from agent.judgement.wording import in_brief
 from agent.node import Node
 from agent.picture.cell_view import cell_json, map_json
@@ -27,6 +30,13 @@ class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
     shown: dict[str, list[str]] | None = None
     reason: Annotated[str, Meta(max_length=4096)] = ""
     expires_seconds: Annotated[int, Meta(ge=1, le=10 * 365 * 86400)] | None = None
+
+
+class AdapterBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `shown`, as a dry run answered it, exactly what that told is accepted, or nothing."""
+
+    shown: str | None = None
+    reason: Annotated[str, Meta(max_length=4096)] = ""
 
 
 async def get_scan(node: Node, _: Request) -> Response:
@@ -96,6 +106,8 @@ async def post_accept(node: Node, request: Request) -> Response:
         {
             "accepted": [
                 {"node": n, "paths": list(paths.kept), "given_up": list(paths.given_up)}
+                | ({"failing": list(paths.failing)} if paths.failing else {})
+                | ({"warning": warning} if (warning := paths.warning()) else {})
                 | ({"still_expected": True, "hint": no_more(wwid)} if n in accepted.still_expected else {})
                 for n, paths in accepted.paths.items()
             ],
@@ -106,9 +118,35 @@ async def post_accept(node: Node, request: Request) -> Response:
     )
 
 
+async def post_adapter(node: Node, request: Request) -> Response:
+    """The answer names each LUN with such paths, as `accepted` or as `left_out` with the reason."""
+    body, dry_run = await body_as(request, AdapterBody), flag(request, "dry_run")
+    ports, baselines = await asyncio.to_thread(host_ports), await node.host.baselines()
+    done = await accept_adapter(node.picture, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
+    luns = node.picture.config.model.luns
+    answer: dict[str, Any] = {"node": node.birth.name, "accepted": [], "left_out": []}
+    for wwid, each in done.luns.items():
+        named = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": each.new}
+        if each.obstacle:
+            answer["left_out"].append({**named, "gone": each.gone, "message": each.obstacle})
+        else:
+            answer["accepted"].append({**named, "given_up": each.gone, "paths": each.kept})
+    edits = [str(dot) for dot in done.edits]
+    return json_response({**answer, "shown": done.shown, "edit": edits[-1] if edits else None, "edits": edits, "dry_run": dry_run})
+
+
 OPERATIONS = (
     Operation("GET", "/v1/luns/scan", get_scan, "LUNs that are seen and not allow-listed"),
     Operation("GET", "/v1/luns/{wwid}/paths", get_lun_paths, "A LUN's paths on each node, also of a native NVMe subsystem by its NQN"),
     Operation("POST", "/v1/luns/{wwid}/accept", post_accept, "Expect the paths that are there now", Access.WRITE, AcceptBody, query=DRY),
+    Operation(
+        "POST",
+        "/v1/adapters/accept",
+        post_adapter,
+        "Give up the paths through ports that this node no longer has",
+        Access.WRITE,
+        AdapterBody,
+        query=DRY,
+    ),
     Operation("GET", "/v1/luns/{wwid}", get_lun, "One LUN, by WWID, alias or any other name"),
 )

@@ -9,9 +9,10 @@ from agent.cli.base import Group, Misuse
 from agent.cli.client import AgentClient, quoted
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, Worded, age_text, aligned, one_line, severity, size_text, text_of
+from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, age_text, aligned, one_line, size_text, text_of
+from agent.cli.rank import LAST_PATH, cell_rank, last_path_nodes, lun_rank
 from agent.cli.selection import LUN_STATES, Selection
-from agent.cli.status_screen import paths_text
+from agent.cli.status_screen import paths_text, state_text
 from agent.cli.watching import show_list, watch_options
 from agent.cli.writes import (
     EDITS,
@@ -23,6 +24,7 @@ from agent.cli.writes import (
     digest_for,
     guarding,
     hint_if_exists,
+    interactive,
     option_name,
     report,
     section_path,
@@ -30,9 +32,10 @@ from agent.cli.writes import (
     write_options,
 )
 from store.codes.table import told, worst_first
-from store.errors import PathmeshError
+from store.errors import PathmeshError, listed
 
 LUNS = "/v1/luns"
+ADAPTERS = "/v1/adapters/accept"
 
 
 @click.group(cls=Group)
@@ -48,7 +51,7 @@ def lun() -> None:
 @watch_options
 @click.pass_obj
 def list_luns(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
-    """List the allow-listed LUNs with their health.
+    """List the allow-listed LUNs with their health; the table has the fewest usable paths first.
 
     \b
     Example:
@@ -68,7 +71,7 @@ def _selected(console: Console, selection: Selection) -> dict[str, Any]:
     body, status = console.get(WWIDS), console.get("/v1/status")
     selection.check(status["nodes"])
     seen = {entry["wwid"]: entry for entry in status["luns"]}
-    luns = []
+    luns, ranks = [], {}
     for section in body["wwids"]:
         health = seen.get(section["wwid"], {"state": "unknown", "nodes": {}})
         state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
@@ -76,8 +79,21 @@ def _selected(console: Console, selection: Selection) -> dict[str, Any]:
             health["state"] = state = "disabled"
         if selection.has_lun(health):
             facts = {name: health.get(name) for name in ("size_bytes", "vendor", "product", "expected_nodes")}
+            if console.output == "table":
+                here = selection.on_node(health)
+                ranks[section["wwid"]] = lun_rank(here | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
+                facts["last_path"] = last_path_nodes(here)
             luns.append({**section, "state": state, **facts})
+    if ranks:
+        luns.sort(key=lambda entry: ranks[entry["wwid"]])
     return {**body, "wwids": luns}
+
+
+def _list_state(entry: Mapping[str, Any]) -> Painted:
+    state = entry["state"]
+    if entry.get("last_path"):
+        return Painted(f"{state}, {LAST_PATH} on {listed(entry['last_path'], 1)}", "single")
+    return Painted(state, "dim" if state == "disabled" else state)
 
 
 def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
@@ -85,7 +101,7 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
         [
             entry["wwid"],
             entry["options"].get("alias", MISSING),
-            Painted(entry["state"], "dim" if entry["state"] == "disabled" else entry["state"]),
+            _list_state(entry),
             size_text(entry["size_bytes"]),
             " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry[name]) or MISSING,
             text_of(entry["expected_nodes"]),
@@ -245,6 +261,8 @@ def scan(console: Console) -> None:
 def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | None, write: Write) -> None:
     """Take the paths that a LUN has now as the expected ones.
 
+    Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
+    After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
     A native NVMe subsystem is named by its NQN, as `pathmesh matrix --kind nvme.subsystem` shows it; its paths are its controllers.
     It is refused for a node whose state is not known now, and for one that sees paths and can use none of them. Without --node,
     nodes that are not known, or see no path at all, are left out: that a LUN is gone is accepted only of nodes that are named.
@@ -267,6 +285,8 @@ def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | N
     ]
     console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="nothing to accept")
     for entry in answer.get("accepted") or ():
+        if entry.get("warning"):
+            console.problem({"severity": "warning", "message": f"{entry['node']}: {entry['warning']}"})
         if entry.get("still_expected"):
             console.say(f"{entry['node']} should still have it, so it stays missing there; {entry.get('hint')}")
     for entry in answer.get("left_out") or ():
@@ -275,6 +295,40 @@ def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | N
         console.say("dry run: nothing was written")
     elif answer.get("edit") is None:
         console.say("nothing to change")
+
+
+@lun.command("accept-adapter")
+@write_options
+@click.pass_obj
+def accept_adapter(console: Console, write: Write) -> None:
+    """After an adapter was replaced: give up, for good, the paths through ports that this node no longer has.
+
+    Run it on that node. It shows the paths by LUN first, and asks at a terminal. A LUN is left out unless it has as many new, usable
+    paths in their place. Paths that are lost or fail for another reason stay expected.
+
+    \b
+    Example:
+      pathmesh lun accept-adapter --reason "new HBA in slot 2"
+    """
+    client = console.client()
+    check_digest(client, write)
+    answer = client.request("POST", ADAPTERS, query={"dry_run": "true"}, body=write.body()).json()
+    if console.output != "json":
+        rows = [[each["wwid"], text_of(each["alias"]), text_of(each["given_up"]), text_of(each["new"])] for each in answer["accepted"]]
+        console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
+        for each in answer["left_out"]:
+            console.problem({"severity": "warning", "message": f"{each['alias'] or each['wwid']} is left out: {each['message']}"})
+    if not answer["accepted"]:
+        console.say("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
+    elif write.dry_run:
+        console.say("dry run: nothing was written")
+    else:
+        if console.output != "json" and interactive():
+            click.confirm(f"Give these paths of {answer['node']} up for good?", abort=True, err=True)
+        answer = client.request("POST", ADAPTERS, body=write.body(shown=answer["shown"])).json()
+        console.say(f"{answer['node']} no longer expects these paths")
+    if console.output == "json":
+        console.json({**answer, "dry_run": write.dry_run})
 
 
 def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:
@@ -351,6 +405,8 @@ def _facts(health: Mapping[str, Any]) -> list[str]:
         ["expected on", f"{text_of(health.get('expected_nodes'))} ({text_of(health.get('expected_source'))})"],
         ["used by", used or "-"],
     ]
+    if health.get("since"):
+        rows.append([f"{health.get('state')} since", f"{'before ' if health.get('since_before') else ''}{health['since']}"])
     return aligned(("", ""), rows, color=False, indent="  ")
 
 
@@ -383,12 +439,12 @@ def _flags(cells: Mapping[str, Any], known: Collection[str]) -> list[str]:
 
 def _cells(console: Console, cells: Mapping[str, Any]) -> list[str]:
     rows: list[list[Cell]] = []
-    for name, cell in sorted(cells.items(), key=lambda item: (severity(item[1].get("state"), CELL_SEVERITY), item[0])):
+    for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         state, redundancy = str(cell.get("state", "unknown")), text_of(cell.get("redundancy"))
         rows.append(
             [
                 name,
-                Painted(state, state),
+                Painted(state_text(cell), state),
                 Painted(redundancy, redundancy),
                 paths_text(cell) or "-",
                 text_of(cell.get("queueing")),

@@ -10,6 +10,7 @@ from agent.cli.client import quoted
 from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, aligned, printable, size_text, text_of
 from agent.cli.selection import NODE_STATES, Selection
+from agent.cli.status_screen import state_text
 from agent.cli.watching import show_list, watch_options
 
 _PATH_ROLES = {
@@ -91,7 +92,7 @@ def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
         array = " ".join(str(entry[name]).strip() for name in ("vendor", "product") if entry.get(name))
         words = [
             console.paint(printable(str(entry.get("alias") or entry["wwid"])), "bold"),
-            console.paint(state, state),
+            console.paint(printable(state_text(entry)), state),
             *([printable(str(entry["wwid"]))] if entry.get("alias") else []),
             *([printable(array)] if array else []),
             *([size_text(entry["size_bytes"])] if entry.get("size_bytes") else []),

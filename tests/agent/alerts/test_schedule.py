@@ -144,7 +144,7 @@ def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> 
     many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
     assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
     assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
-    assert "WARNING: z Bcc: x, y, a0" in world.last["subject"]
+    assert "WARNING: one path left: z Bcc: x, y, a0" in world.last["subject"]
     assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
 
 

@@ -21,6 +21,8 @@ ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create
 """These make no edit: see the tests of `agent.host.storage_acts`."""
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
 """These need other nodes: see tests/cluster."""
+WITH_PATHS = {"POST /v1/adapters/accept"}
+"""This needs a host whose paths change: see tests/agent/cli/test_replaced_adapter.py."""
 TIDY = {"DELETE /v1/members/{name}", "POST /v1/leave", "PUT /v1/cluster/level", "POST /v1/portals/allow"}
 """What may be written though the log is full."""
 
@@ -94,7 +96,7 @@ def check(node: Any, case: Case, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_every_operation_with_a_dry_run_is_here() -> None:
     flagged = {f"{o.method} {o.path}" for o in OPERATIONS if Query("dry_run", ParameterKind.FLAG) in o.query}
-    assert flagged == {case.operation for case in CASES} | ON_THE_HOST | WITH_PEERS | {"POST /v1/conflicts/{key:path}/resolve"}
+    assert flagged == {case.operation for case in CASES} | ON_THE_HOST | WITH_PEERS | WITH_PATHS | {"POST /v1/conflicts/{key:path}/resolve"}
 
 
 def test_a_dry_run_says_what_the_write_does(

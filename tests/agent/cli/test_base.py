@@ -41,7 +41,7 @@ def all_commands() -> list[tuple[str, click.Command]]:
 RELEASED = """init/join/agent/status/matrix/dump/conflicts/resolve/render/apply/simulate-host/record/settings check
 token create/token ls/token revoke/member ls/member evict/member retire/node ls/node maps
 member maintenance/member reach/leave/cluster level/doctor
-lun ls/lun show/lun add/lun set/lun unset/lun rm/lun scan/lun accept
+lun ls/lun show/lun add/lun set/lun unset/lun rm/lun scan/lun accept/lun accept-adapter
 defaults show/defaults set/defaults unset/overrides show/overrides set/overrides check/overrides clear
 storage ls/storage add/storage set/storage rm/storage status
 storage volumes/storage activate/storage deactivate/storage create-vg

@@ -38,9 +38,9 @@ def test_the_status_screen_names_what_is_wrong(run: Run, fake_agent: Any) -> Non
         "n1    online                admin   in-sync  running        0.9.4  2 healthy              0.1 s",
         "n2    online (maintenance)  editor  failed   not-installed  -      1 degraded, 1 healthy  0.4 s",
         "",
-        "LUNS  1 degraded, 1 healthy",
+        "LUNS  1 degraded, 1 healthy; 1 with one path left",
         f"  degraded  vmpool-a  {LUN_A}  2 TiB   PURE FlashArray",
-        "      n2: degraded redundancy single, 1/2 paths (path-lost)",
+        "      n2: degraded, one path left, 1/2 paths (path-lost)",
         "        lost path iscsi:10.0.2.5>10.0.2.10:3260,1,iqn.2001-05.com.example:a",
         f"  healthy   -         {LUN_B}  64 MiB  LIO-ORG disk\\x1b[2J",
         "",
@@ -313,9 +313,9 @@ def test_lun_ls_joins_options_and_health(run: Run, fake_agent: Any) -> None:
         f"wwid/{LUN_B}": {"disable": "1"},
     }
     assert run("lun", "ls").stdout.splitlines() == [
-        "WWID                               ALIAS     STATE     SIZE    ARRAY                EXPECTED ON  COMMENT",
-        f"{LUN_B}  -         disabled  64 MiB  LIO-ORG disk\\x1b[2J  n1,n2        -",
-        f"{LUN_A}  vmpool-a  degraded  2 TiB   PURE FlashArray      n1,n2        VM pool",
+        "WWID                               ALIAS     STATE                          SIZE    ARRAY                EXPECTED ON  COMMENT",
+        f"{LUN_A}  vmpool-a  degraded, one path left on n2  2 TiB   PURE FlashArray      n1,n2        VM pool",
+        f"{LUN_B}  -         disabled                       64 MiB  LIO-ORG disk\\x1b[2J  n1,n2        -",
     ]
     assert f"{LUN_A}\tvmpool-a\tdegraded\t2199023255552\t" in run("lun", "ls", "-o", "tsv").stdout
     assert json.loads(run("lun", "ls", "--json").stdout)["digest"] == fake_agent.digest

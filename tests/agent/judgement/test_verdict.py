@@ -8,7 +8,7 @@ import pytest
 from agent.judgement.cluster import Evidence
 from agent.judgement.parts import lun_by_lun, of_node
 from agent.judgement.rows import JUDGES
-from agent.judgement.verdict import Status, lun_verdict, verdict
+from agent.judgement.verdict import Status, lun_verdict, standing, verdict
 from apply.cells.multipath_map import no_paths
 from scripts.reference.situations import LUN, SITUATIONS, Situation, lun
 from store.codes.files import DATABASE_LOST
@@ -56,7 +56,8 @@ def test_a_node_has_its_own_faults_and_those_that_risk_its_data(name: str, statu
 
 def test_the_fewest_paths_come_first_and_hide_no_error() -> None:
     said = verdict(evidence(ailing("a", 7, 7, reason="lun-shrunk"), ailing("b", 3, 5), ailing("c", 6, 1), ailing("d", 2, 2)))
-    parts = said.summary.split("; ")
+    *parts, last = said.summary.split("; ")
+    assert last == "one path left: c on n2"
     assert parts[0] == "c on n2 and 1 more: 1 of 8 paths (path-failed)"
     assert [part.split()[0] for part in parts] == ["c", "d", "b", "and", "a"] and "lun-shrunk" in parts[-1]
     assert (said.status, said.values["paths_min"]) == (Status.CRITICAL, 1)
@@ -83,3 +84,15 @@ def test_a_lun_has_its_own_conflict_alone() -> None:
 def test_what_went_wrong_lately_is_named_and_worsens_nothing() -> None:
     said = verdict(replace(evidence(SITUATIONS["well"]), recent=[finding(DATABASE_LOST)]))
     assert said.status is Status.OK and said.summary.endswith("lately: database-lost")
+
+
+def test_a_last_path_that_is_accepted_is_ok_and_named() -> None:
+    whole = evidence(Situation("", lun(paths=no_paths() | {"usable": 1, "expected": 1}), lun(paths=no_paths() | {"usable": 4})))
+    said = verdict(whole)
+    assert said.status is Status.OK and said.summary.endswith(f"; one path left: {LUN} on n1")
+    assert "one path" not in verdict(of_node(whole, "n2")).summary
+
+
+def test_a_finding_names_the_luns_with_the_fewest_paths_first() -> None:
+    [found] = standing(evidence(ailing("a", 7, 7), ailing("b", 3, 5), ailing("c", 2, 2), ailing("d", 6, 1))).findings
+    assert found.message.startswith("d, c, b")

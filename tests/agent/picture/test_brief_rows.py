@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.picture.brief_rows import brief_cell, brief_row
+from agent.picture.cell_view import Since
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, Cell, pack
 from store.health.matrix import CellState, RollUp, Row, ShownCell
 
@@ -41,12 +42,13 @@ def test_flags_are_told_of_cells_that_have_any_worst_first() -> None:
 
 def test_a_row_says_what_the_lun_is() -> None:
     row = Row(MULTIPATH_MAP, "w", RollUp.DEGRADED, {"n2": shown(), "n1": ShownCell(CellState.PENDING, (), None)})
-    brief = brief_row(row, NOTHING | {"storages": ["san"]}, 0.0)
+    brief = brief_row(row, NOTHING | {"storages": ["san"]}, Since(0.0))
     assert brief == {
         "kind": MULTIPATH_MAP,
         "id": "w",
         "state": "degraded",
         "since": "1970-01-01T00:00:00Z",
+        "since_before": False,
         "alias": "told",
         "vendor": "PURE",
         "product": "FlashArray",
@@ -56,13 +58,13 @@ def test_a_row_says_what_the_lun_is() -> None:
         "expected_nodes": [],
         "cells": {"n2": ["degraded", 1, 2, ["path-failed"]], "n1": ["pending", None, None]},
     }
-    assert brief_row(row, NOTHING | {"alias": "mine"}, 0.0)["alias"] == "mine", "what is configured goes before what is told"
+    assert brief_row(row, NOTHING | {"alias": "mine"}, Since(0.0))["alias"] == "mine", "what is configured goes before what is told"
 
 
 def test_other_kinds_have_no_paths() -> None:
     cell = Cell(MULTIPATH_APPLY, "config", "healthy", (), {"paths": PATHS, "alias": "x"})
     row = Row(MULTIPATH_APPLY, "config", RollUp.HEALTHY, {"n1": ShownCell(CellState.HEALTHY, (), cell)})
-    brief = brief_row(row, {}, 0.0)
+    brief = brief_row(row, {}, Since(0.0))
     assert brief["cells"] == {"n1": ["healthy", None, None]} and "alias" not in brief
 
 
@@ -76,7 +78,7 @@ VALUES = st.recursive(
 @given(st.dictionaries(st.sampled_from(["alias", "vendor", "product", "size_bytes", "paths", "flags"]), VALUES))
 def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
     cell = ShownCell(CellState.HEALTHY, (), pack(Cell(MULTIPATH_MAP, "w", "healthy", (), detail)))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, 0.0)
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": cell}), NOTHING, Since(0.0))
     state, usable, expected, *more = brief["cells"]["n1"]
     assert more == [] or (more[:2] == [[], None] and more[2] and all(type(flag) is str for flag in more[2]))
     assert state == "healthy" and type(usable) is int and (expected is None or type(expected) is int)
@@ -89,5 +91,5 @@ def test_a_cell_in_bad_faith(detail: dict[str, Any]) -> None:
 )
 def test_what_one_node_does_not_tell_another_does(first: dict[str, Any]) -> None:
     silent = ShownCell(CellState.HEALTHY, (), Cell(MULTIPATH_MAP, "w", "healthy", (), first))
-    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, 0.0)
+    brief = brief_row(Row(MULTIPATH_MAP, "w", RollUp.HEALTHY, {"n1": silent, "n2": shown()}), NOTHING, Since(0.0))
     assert brief["vendor"] == "PURE" and brief["size_bytes"] == 2**30

@@ -15,11 +15,14 @@ from store.health.cells import Cell, content_hash, pack
 DIRECTORY = Path(__file__).parents[2] / "data" / "golden" / "cells-1.0"
 FILES = dict(cell_files())
 CORRECTED = {
+    "map-not-collected": ((b'-collected"]]', b'-collected"],"healthy"]'),),
+    "map-daemon-down": ((b'null,["daemon-down"]]', b'null,["daemon-down"],"healthy"]'),),
     "map-iscsi": ((b',"merged-luns"', b""), (b'"merged-luns",', b"")),
     "nvme-missing": ((b'"missing"', b'"failed"'), (b'"not-visible"', b'"controller-lost","all-paths-failed"')),
 }
 """What was wrong in the released version, by file: paths of different sizes lead to a LUN that grew, and not to different disks; and a
-subsystem whose connections are all lost read as one that nobody uses."""
+subsystem whose connections are all lost read as one that nobody uses; a brief cell lacked its last state while its own node could not
+look."""
 
 
 def as_released(found: Any, released: Any) -> Any:

@@ -171,6 +171,7 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
         if chance.random() < 0.3:
             continue
         body, anew = await status_body(node.shown()), Picture(node.engine)
+        monkeypatch.setattr(anew, "since", node.picture.since)  # who begins anew has seen nothing begin
         assert body == msgspec.json.encode(node.status(picture=anew))
         keys = node.picture.row_keys()
         assert keys == anew.row_keys()

@@ -7,8 +7,9 @@ import { t } from "../strings.js";
 import { isKnown, pathName } from "./paths.js";
 
 const HOUR = 3600;
-/** For how long it may hold, in seconds; the first is what is chosen if nobody chooses. */
-const LENGTHS = [["open", null], ["1h", HOUR], ["1d", 24 * HOUR], ["7d", 7 * 24 * HOUR]];
+/** For how long it may hold, in seconds. */
+const LENGTHS = [["1h", HOUR], ["1d", 24 * HOUR], ["7d", 7 * 24 * HOUR], ["open", null]];
+const PROPOSED = "1d";
 
 /** Whether a node has lost something that can be given up. Where there are paths and none of them is usable, that would hide a failure. */
 export function acceptable(cell) {
@@ -32,6 +33,7 @@ export async function acceptPaths({ id, name }, nodes) {
   await look();
   const reason = h("input", { type: "text", maxlength: 4096, name: "reason", autocomplete: "off" });
   const length = h("select", { name: "length" }, LENGTHS.map(([each]) => h("option", { value: each }, t(`multipath.accept-for.${each}`))));
+  length.value = PROPOSED;
   const done = await dialog({
     title: t("multipath.accept-title", { name }),
     content: [
@@ -40,7 +42,7 @@ export async function acceptPaths({ id, name }, nodes) {
       h("label", { class: "field" }, t("multipath.accept-length"), length),
       h("label", { class: "field" }, t("multipath.accept-reason"), reason),
     ],
-    action: t("multipath.accept"),
+    action: t("multipath.accept-do"),
     cancel: t("shell.cancel"),
     collect: () => ({ nodes, shown, reason: reason.value, expires_seconds: LENGTHS.find(([each]) => each === length.value)[1] }),
     confirm: async (body) => {
@@ -56,13 +58,17 @@ export async function acceptPaths({ id, name }, nodes) {
   return done !== null;
 }
 
-function ofNode({ node, paths, given_up: lost }) {
+function ofNode({ node, paths, given_up: lost, failing = [] }) {
+  const usable = paths.filter((id) => !failing.includes(id));
   const part = (title, ids, state) => ids.length > 0 && [
     h("p", { class: "muted" }, title),
     h("ul", {}, ids.map((id) => h("li", { class: "path", "data-state": state }, mark(state), named(pathName(id), { class: "target mono" })))),
   ];
   return h("section", { "data-node": node },
     h("h3", {}, named(node)),
-    part(t("multipath.accept-kept", { n: paths.length }), paths, "active") || h("p", {}, t("multipath.accept-none")),
+    h("p", { class: "accept-left" }, mark(usable.length > 1 ? "degraded" : "failed"), " ",
+      h("strong", {}, usable.length > 0 ? t("multipath.accept-left", { n: usable.length }) : t("multipath.accept-none"))),
+    part(t("multipath.accept-kept", { n: usable.length }), usable, "active"),
+    part(t("multipath.accept-failing", { n: failing.length }), failing, "failed"),
     part(t("multipath.accept-given-up", { n: lost.length }), lost, "lost"));
 }

@@ -113,6 +113,7 @@ STATUS = {
             "device": re.compile(r"/dev/disk/by-id/dm-uuid-mpath-.+"),
             "state": {s.value for s in RollUp},
             "since": TIME,
+            "since_before": bool,
             "expected_nodes": [str],
             "expected_source": {"explicit", "storage-chain", "fallback", "inferred", "none"},
             "consumers": [{"storage": str, "type": str, "via": str}],

@@ -57,7 +57,9 @@ def test_accepting_makes_the_present_paths_the_expected_ones(hosted: Any) -> Non
     answer = hosted.ask("POST", "/v1/luns/vmpool-a/accept", {"nodes": ["n1"], "reason": "taken out"})
     assert answer.status == 200 and answer.json["edit"], answer
     gone = ["fc:0x2100000e1e000102>0x50014380242b0201"]
-    assert answer.json["accepted"] == [{"node": "n1", "paths": ["fc:0x2100000e1e000101>0x50014380242b0101"], "given_up": gone}]
+    [accepted] = answer.json["accepted"]
+    assert accepted.pop("warning").startswith("one path left")
+    assert accepted == {"node": "n1", "paths": ["fc:0x2100000e1e000101>0x50014380242b0101"], "given_up": gone}
     wait_for("it reads healthy", lambda: hosted.get(f"/v1/luns/{A}")["nodes"]["n1"]["state"] == "healthy")
     assert hosted.get("/v1/dump")["acks"][f"ack/n1/{A}"]["reason"] == "taken out"
     acked = {"id": answer.json["edit"], "by": "n1", "person": user_name(os.geteuid()), "reason": "taken out", "expires": None}
@@ -89,12 +91,14 @@ def test_an_nvme_subsystem_is_accepted_by_its_nqn(api: Any) -> None:
     [row] = api.get(f"/v1/matrix?kind=nvme.subsystem&resource={nqn}")["resources"]
     assert row["id"] == nqn and row["nodes"]["n1"]["missing_paths"] == [lost]
     dry = api.ask("POST", f"/v1/luns/{nqn}/accept?dry_run=true", {})
-    assert (dry.status, dry.json["edit"], dry.json["accepted"]) == (200, None, [{"node": "n1", "paths": [there], "given_up": [dead, lost]}])
+    [accepted] = dry.json["accepted"]
+    assert dry.json["edit"] is None and accepted.pop("warning").endswith(f"still expected: {dead}")
+    assert accepted == {"node": "n1", "paths": [there, dead], "given_up": [lost], "failing": [dead]}
     assert api.get("/v1/dump")["acks"] == {}
     answer = api.ask("POST", f"/v1/luns/{nqn}/accept", {"reason": "two ports are enough", "expires_seconds": 3600})
     assert answer.status == 200 and answer.json["edit"]
     ack = api.get("/v1/dump")["acks"][f"ack/n1/{nqn}"]
-    assert (ack["paths"], ack["reason"], float(ack["expires"]) > time.time()) == (there, "two ports are enough", True)
+    assert (ack["paths"], ack["reason"], float(ack["expires"]) > time.time()) == (f"{there}\n{dead}", "two ports are enough", True)
     assert int(ack["expires"]) - int(ack["since"]) == 3600
 
 

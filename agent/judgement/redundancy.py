@@ -1,0 +1,33 @@
+"""How many usable paths are left, by which LUNs are ranked. Pure."""
+
+import msgspec
+
+from apply.cells.multipath_map import PathCounts, no_paths
+from store.codes.entry import Severity
+from store.health.detail import Detail
+from store.health.matrix import CellState, Row, ShownCell
+
+_HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
+
+
+class _Counted(Detail, frozen=True):
+    paths: PathCounts = msgspec.field(default_factory=no_paths)
+
+
+def usable_paths(shown: ShownCell) -> int | None:
+    """How many the node has; None where nobody knows."""
+    if shown.cell is not None and shown.state in _HAS_MAP:
+        return shown.cell.read(_Counted).paths["usable"]
+    return 0 if shown.state is CellState.MISSING else None
+
+
+def ailing_nodes(row: Row) -> list[tuple[int, str]]:
+    """The usable paths and the name of each node on which somebody should act, fewest first."""
+    nodes = {node for each in row.findings if each.severity is not Severity.INFO for node in each.nodes if node in row.nodes}
+    return sorted((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
+
+
+def ranked(row: Row) -> Row:
+    """The row with its rank."""
+    ailing = ailing_nodes(row) if row.findings else ()
+    return msgspec.structs.replace(row, rank=ailing[0][0]) if ailing else row

@@ -1,0 +1,63 @@
+"""An adapter is replaced under a whole agent, with the restart that this takes."""
+
+from pathlib import Path
+from typing import Any
+
+from agent.disk.bootstrap import init
+from scripts.cluster.nodes import wait_for
+from store.health.cells import MULTIPATH_MAP
+
+A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
+
+
+def luns(*ports: str) -> str:
+    """A and B, each through the ports of these letters."""
+    return "".join(
+        f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "DISK"\nrev = "1"\nsize_bytes = 1048576\n'
+        + "".join(f'[[lun.path]]\ndev = "sd{disk}{port}"\nhost_wwpn = "0x{port}"\ntarget_wwpn = "0x5{port}"\n' for port in letters)
+        for wwid, disk, letters in zip((A, B), "ab", ports, strict=True)
+    )
+
+
+def wait_paths(node: Any, *wanted: tuple[int, int]) -> None:
+    def counts() -> tuple[Any, ...]:
+        cells = (cell for lun in node.get("/v1/status")["luns"] for cell in lun["nodes"].values() if cell["state"] != "pending")
+        return tuple((cell["paths"]["usable"], cell["paths"]["expected"]) for cell in cells)
+
+    wait_for(f"usable and expected paths are {wanted}", lambda: counts() == wanted, 20)
+
+
+def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+
+    def pathmesh(line: str) -> Any:
+        done = run("--socket", str(settings.api.socket), *line.split())
+        assert done.exit_code == 0, done.stderr
+        return done
+
+    with live_node(settings, luns=luns("ab", "ab")) as node:
+        for line in ("defaults set learn-window=0", f"lun add {A} --alias one", f"lun add {B} --alias two"):
+            pathmesh(line)
+        wait_paths(node, (2, 2), (2, 2))
+        assert "n1 has the ports of all its expected paths" in pathmesh("lun accept-adapter").stderr
+        for dev in ("sdaa", "sdba"):
+            node.ask_host(f"del path {dev}")
+        wait_paths(node, (1, 2), (1, 2))
+        since = node.node.picture.since(MULTIPATH_MAP, B)
+    with live_node(settings, luns=luns("bc", "b")) as node:
+        wait_paths(node, (2, 3), (1, 2))
+        assert node.node.picture.since(MULTIPATH_MAP, B) == since and not since.before
+        first, second = (line for line in pathmesh("lun ls").stdout.splitlines() if line.startswith("36"))
+        assert first.startswith(B) and "one path left on n1" in first and "one path" not in second
+        assert pathmesh("lun ls -o tsv").stdout.count("\tdegraded\t") == 2
+        dry = pathmesh("lun accept-adapter --dry-run")
+        assert [A, "one", "fc:0xa>0x5a", "fc:0xc>0x5c"] in [line.split() for line in dry.stdout.splitlines()]
+        assert "two is left out: it has no new path" in dry.stderr
+        assert node.ask("POST", "/v1/adapters/accept", {"shown": "other"}).json["code"] == "accept-changed"
+        assert node.get("/v1/dump")["acks"] == {}
+        pathmesh("lun accept-adapter")
+        wait_paths(node, (2, 2), (1, 2))
+        assert node.get("/v1/luns/one")["nodes"]["n1"]["acked"]["expires"] is None
+        assert "nothing to change" in pathmesh("lun accept-adapter").stderr
+        assert "warning: n1: one path left" in pathmesh("lun accept two").stderr
