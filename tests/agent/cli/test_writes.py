@@ -137,9 +137,9 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     console = Console()
     console.remarks([*alike, {"code": "in-use", "message": "something stands on it"}])
     told = capsys.readouterr().err.splitlines()
-    assert told[0] == "info: LUN 0" and told[-1] == "warning: something stands on it"
-    assert told[-2] == f"  and {4000 - len(told) + 2} more like it; --verbose tells all"
-    assert len(told) < 20
+    assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose tells all)"]
+    console.remarks({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
+    assert capsys.readouterr().err == "warning: 30 maps are renamed (--verbose tells all); the first: LUN 0\n"
     console.verbose = True
     console.remarks(alike)
     assert len(capsys.readouterr().err.splitlines()) == 4000
