@@ -14,6 +14,7 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, expect, sync_play
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.cluster.sample import device
 from scripts.cluster.scenario import load_sample, write_sample_luns
+from tests.browser.axe import broken_rules, source
 
 ARGUMENTS = (
     "--headless",
@@ -216,6 +217,15 @@ def accessible() -> Callable[[Page], None]:
         assert found == [], "\n".join(found)
 
     return check
+
+
+@pytest.fixture
+def axe() -> Iterator[Callable[[Page, str], None]]:
+    """Runs axe-core on what a page shows now, under a name. All that it found is told at the end of the test."""
+    script = source()
+    found: list[str] = []
+    yield lambda page, name: found.extend(f"{name}, {each}" for each in broken_rules(page, script))
+    assert not found, "\n".join(found)
 
 
 @pytest.fixture(scope="session")

@@ -14,7 +14,7 @@ REFUSED = r"status of 422"
 STALE = r"status of 412"
 MARKUP = '<script>alert(1)</script><img src=x onerror="alert(1)">'
 DEVICE = 'devices {\n\tdevice {\n\t\tvendor "PURE"\n\t\tproduct "FlashArray"\n\t\tno_path_retry 7\n\t}\n}\n'
-PARTS = ("defaults", "luns", "storages", "overrides", "preview")
+PARTS = ("luns", "defaults", "storages", "overrides", "preview")
 
 
 def sections(node: Node) -> dict[str, dict[str, str]]:
@@ -605,7 +605,7 @@ def test_who_may_not_write_sees_all_and_changes_nothing(nodes: list[Node], visit
         route.fulfill(response=answer, json=answer.json() | {"may_write": False})
 
     page.route("**/v1/whoami", reader)
-    page.goto(f"http://127.0.0.1:{nodes[0].web_port}/#/configuration")
+    page.goto(f"http://127.0.0.1:{nodes[0].web_port}/#/configuration?part=defaults")
     page.reload()
     expect(page.get_by_text("You may read here and not write")).to_be_visible()
     expect(option(page, "polling-interval")).to_be_disabled()

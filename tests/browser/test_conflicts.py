@@ -174,6 +174,17 @@ def test_a_lun_with_an_open_conflict_is_marked_in_the_matrix_and_leads_to_it(tea
     )
 
 
+def test_no_rule_of_axe_is_broken_and_the_focus_stays_in_the_panel(tear: Any, visit: Any, axe: Any) -> None:
+    nodes = tear(lambda n: edit(n, A, comment="left"), lambda n: edit(n, A, comment="right"), {A})
+    page = visit(nodes[0], "#/conflicts").page
+    card(page, A).get_by_role("button", name="Merge").click()
+    axe(page, "conflicts")
+    card(page, A).get_by_role("button", name="Cancel").click()
+    card(page, A).locator("table").get_by_role("button", name="Take").first.press("Enter")
+    expect(card(page, A)).to_have_count(0)
+    expect(page.locator("[data-panel=conflicts]:focus-within")).to_be_visible()
+
+
 def test_values_are_merged_option_by_option(tear: Any, visit: Any, accessible: Any) -> None:
     nodes = tear(lambda n: edit(n, A, alias="left", comment="of the left"), lambda n: edit(n, A, alias="right", **{"min-paths": "1"}), {A})
     page = visit(nodes[1], "#/conflicts", allowed=(REFUSED,)).page

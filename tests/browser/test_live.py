@@ -93,7 +93,7 @@ def test_the_first_read_is_tried_again_too(cluster: Any, visit: Any) -> None:
     for pattern in (MATRIX, "**/v1/options", "**/v1/whoami"):
         page.unroute(pattern)
     state(page, "live")
-    page.wait_for_selector(".parts .option")
+    page.wait_for_selector(".parts .lun-line")
     page.wait_for_function("() => document.getElementById('who').textContent !== ''")
 
 
@@ -399,6 +399,7 @@ def test_a_dialog_cannot_be_left_while_what_it_began_is_going_on(cluster: Any, v
         assert dialog.get_attribute("aria-busy") == "true" and leave.is_disabled() and act.is_disabled()
         for _ in range(4):
             page.keyboard.press("Escape")
+        page.evaluate("() => new Promise((done) => { addEventListener('popstate', () => done()); history.back(); })")
         assert dialog.is_visible() and page.evaluate("() => document.querySelector('dialog').contains(document.activeElement)")
         accessible(page)
         page.evaluate("() => window.release()")

@@ -113,21 +113,64 @@ export function freshId(prefix) {
   return `${prefix}-${ids}`;
 }
 
+/** The panel in which a button was pressed last. A question may need an answer of the agent first, and by then another one may be shown. */
+let asking = null;
+addEventListener("click", ({ target }) => {
+  if (target.closest("button") && !target.closest("dialog")) asking = target.closest(".panel");
+}, { capture: true });
+
+/**
+ * Give a dialog an entry of its own in the browser's history. `left()` is called once that is left, by Back, by another address or by the
+ * function that is returned. While `held()` the entry is made anew instead.
+ */
+function historyEntry(id, held, left) {
+  const address = location.href;
+  const own = `${performance.timeOrigin} ${id}`; // entries outlive a reload
+  const dialogs = [...(history.state?.dialogs ?? []), own];
+  const enter = () => history.pushState({ dialogs }, "", address);
+  let leaving = false;
+  const moved = () => {
+    if (history.state?.dialogs?.includes(own)) return;
+    if (held() && !leaving) return enter();
+    leaving = true;
+    removeEventListener("popstate", moved);
+    left();
+  };
+  enter();
+  addEventListener("popstate", moved);
+  return () => {
+    if (!leaving) history.back();
+    leaving = true;
+  };
+}
+
 /**
  * A dialog that asks something: resolves to what `collect()` gives when it is confirmed, to null when it is not. `confirm(value)` may throw a
  * Problem, which is shown in the dialog; then it stays open with all that was typed. While it runs the dialog cannot be left, for what was
- * begun is not undone by that.
+ * begun is not undone by that. Back closes it; over another panel than the one that asks it is not opened.
  */
 export function dialog({ title, content, action, cancel, collect = () => true, confirm = async () => {}, danger = false }) {
+  if (asking?.hidden) return Promise.resolve(null);
   return new Promise((resolve) => {
     const heading = freshId("dialog");
     const fault = h("p", { class: "fault", role: "alert", hidden: true });
     const yes = h("button", { type: "submit", class: danger ? "danger" : "primary" }, action);
     const form = h("form", { method: "dialog" }, h("h2", { id: heading }, title), content, fault,
-      h("div", { class: "actions" }, button(cancel, () => element.close(), { class: "quiet" }), yes));
+      h("div", { class: "actions" }, button(cancel, () => end(), { class: "quiet" }), yes));
     const element = h("dialog", { class: "dialog", "aria-labelledby": heading, tabindex: "-1" }, form);
     let result = null;
     let running = false;
+    const leave = historyEntry(heading, () => running, () => {
+      element.close();
+      element.remove();
+      resolve(result);
+    });
+    // It stands until the browser has gone back, which would else undo a link that is followed meanwhile.
+    const end = () => {
+      running = false;
+      form.inert = true;
+      leave();
+    };
     const runs = (now) => {
       running = now;
       attr(element, "aria-busy", now ? "true" : null);
@@ -138,14 +181,13 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
     };
     form.addEventListener("submit", async (event) => {
       event.preventDefault();
-      if (running) return;
+      if (running || form.inert) return;
       runs(true);
       try {
         const value = collect();
         await confirm(value);
         result = value;
-        running = false;
-        element.close();
+        end();
       } catch (problem) {
         runs(false);
         yes.focus();
@@ -153,15 +195,11 @@ export function dialog({ title, content, action, cancel, collect = () => true, c
         fault.hidden = false;
       }
     });
-    element.addEventListener("cancel", (event) => running && event.preventDefault());
-    element.addEventListener("close", () => {
-      if (running) {
-        element.showModal();
-        return;
-      }
-      element.remove();
-      resolve(result);
+    element.addEventListener("cancel", (event) => {
+      event.preventDefault();
+      if (!running) end();
     });
+    element.addEventListener("close", () => (running ? element.showModal() : end()));
     document.body.append(element);
     element.showModal();
   });

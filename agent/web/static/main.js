@@ -2,6 +2,7 @@
 
 import { logOut, Problem, UNREACHABLE } from "./api.js";
 import { attr, button, dialog, fill, h, text, visible } from "./dom.js";
+import { keepFocus } from "./focus.js";
 import { Document, Live } from "./live.js";
 import { loaders } from "./loaders.js";
 import { notice, said, takeBack } from "./notices.js";
@@ -40,7 +41,7 @@ const app = {
   },
   /** Change the parameters of the panel that is shown, without a new entry in the browser's history. */
   setParameters(parameters) {
-    history.replaceState(null, "", address(parsed().panel, parameters));
+    history.replaceState(history.state, "", address(parsed().panel, parameters));
   },
   address,
   /** Tell something for a few seconds. */
@@ -213,6 +214,7 @@ function showSelf(me) {
 
 localize(document);
 buildNavigation();
+keepFocus(main);
 showConnection();
 live.on("state", showConnection);
 loaders.recovered = (fault) => takeBack((told) => said(told) === said(fault));

@@ -43,6 +43,11 @@ export class Draft extends Emitter {
     return this.base.has(key) ? "changed" : "added";
   }
 
+  /** Whether a LUN that is listed is to keep its entry and be listed no more. */
+  unlists(key) {
+    return key.startsWith(WWID) && this.status(key) === "changed" && this.base.get(key).disable === undefined && this.get(key).disable !== undefined;
+  }
+
   /** All keys that begin so, those that are to go included. */
   keys(prefix) {
     return [...new Set([...this.base.keys(), ...this.#wanted.keys()])].filter((key) => key.startsWith(prefix));

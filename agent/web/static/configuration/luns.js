@@ -5,6 +5,7 @@ import { Finder } from "../finder.js";
 import { stateWord } from "../multipath/cells.js";
 import { compare, size, t } from "../strings.js";
 import { WWID } from "./draft.js";
+import { OneStop } from "./one_stop.js";
 import { OptionForm, paintFaults } from "./option_form.js";
 import { Seen } from "./seen.js";
 
@@ -35,7 +36,8 @@ export class Luns {
     this.finder = new Finder(app, this.search, () => this.#paint());
     this.count = h("p", { class: "muted", role: "status" });
     this.body = h("tbody");
-    this.table = h("table", { class: "plain luns-table", "aria-label": t("configuration.luns") },
+    this.stop = new OneStop(this.body, ".lun-line");
+    this.table = h("table", { class: "plain luns-table", role: "grid", "aria-label": t("configuration.luns") },
       h("thead", {}, h("tr", {}, ["lun", "array", "expected", "options", "listed"].map((name) => h("th", { scope: "col" }, t(`configuration.column.${name}`))), h("th", { scope: "col" }, h("span", { class: "visually-hidden" }, t("configuration.column.actions"))))),
       this.body);
     this.more = button(t("configuration.show-more"), () => this.#showMore(), { hidden: true });
@@ -54,6 +56,7 @@ export class Luns {
   /** Show what the matrix says now of the LUNs that are shown. */
   refresh() {
     for (const [key, row] of this.#rows) if (row.summary.isConnected) row.update(this.#matrixRow(key), this.#faults(key), this.#locked, this.#open.has(key));
+    this.stop.rove();
   }
 
   /** Show a LUN, and put the focus on an option of it. */
@@ -132,6 +135,7 @@ export class Luns {
     this.none.hidden = keys.length > 0;
     text(this.none, t(all ? "configuration.no-lun-fits" : "configuration.no-luns"));
     this.more.hidden = shown.length === keys.length;
+    this.stop.rove();
   }
 
   #row(key) {
@@ -167,13 +171,23 @@ class LunRow {
     this.expected = named("");
     this.options = h("td", { class: "said-options", "data-column": t("configuration.column.options") });
     this.open = button(t("configuration.options"), toggle, { class: "small", "aria-expanded": "false", "aria-label": t("configuration.options-of", { wwid }) });
-    this.remove = button(t("configuration.remove"), () => draft.put(key, null), { class: "small danger", "aria-label": t("configuration.remove-of", { name: wwid }) });
-    this.undo = button(t("configuration.undo"), () => draft.revert(key), { class: "small", "aria-label": t("configuration.undo-of", { name: wwid }) });
+    this.remove = button(t("configuration.remove"), () => this.#remove(), { class: "small danger", "aria-label": t("configuration.remove-of", { name: wwid }) });
+    this.undo = button(t("configuration.undo"), () => this.#undo(), { class: "small", "aria-label": t("configuration.undo-of", { name: wwid }) });
     this.summary = h("tr", { class: "lun-line", "data-wwid": wwid },
       h("th", { scope: "row" }, h("div", { class: "lun-id" }, this.alias, this.badge), h("code", { class: "wwid" }, wwid), this.faults),
       this.array, h("td", { "data-column": t("configuration.column.expected") }, this.state, h("div", { class: "muted" }, this.expected)), this.options,
       h("td", { "data-column": t("configuration.column.listed") }, this.listed),
       h("td", { class: "actions" }, h("div", { class: "row-of-controls" }, this.open, this.undo, this.remove)));
+  }
+
+  #remove() {
+    this.draft.put(this.key, null);
+    this.undo.focus();
+  }
+
+  #undo() {
+    this.draft.revert(this.key);
+    this.open.focus();
   }
 
   /** Whether an element is within the row or its options. */
@@ -203,7 +217,7 @@ class LunRow {
     this.listed.checked = !gone && options.disable === undefined;
     this.alias.disabled = this.listed.disabled = locked || gone;
     attr(this.summary, "data-change", status || null);
-    text(this.badge, status ? t(`configuration.${status}`) : "");
+    text(this.badge, status ? t(`configuration.${draft.unlists(key) ? "unlisted" : status}`) : "");
     const own = faults.filter(({ option }) => IN_PLACE.includes(option) || !option || !open);
     attr(this.alias, "aria-invalid", own.some(({ severity, option }) => severity === "error" && option === "alias") ? "true" : null);
     paintFaults(this.faults, own);

@@ -2,6 +2,7 @@
 
 import { attr, button, freshId, h, keyed, text } from "../dom.js";
 import { number, t, tOr } from "../strings.js";
+import { findingView } from "./findings.js";
 
 /** What an option takes, in words of the page where the model says it by numbers. */
 export function valuesText({ form, values }) {
@@ -78,8 +79,7 @@ function helpOf(option) {
 /** The faults at a place: `{severity, message, hint}`; `href` leads to the conflict that is one. */
 export function paintFaults(list, faults) {
   keyed(list, faults, ({ severity, message }) => `${severity} ${message}`,
-    ({ severity, message, hint, href }) => h("li", { class: "finding", "data-severity": severity },
-      h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `), h("bdi", {}, message), href ? [" ", h("a", { href }, t("configuration.to-conflict"))] : null, hint ? h("bdi", { class: "hint" }, hint) : null));
+    (fault) => findingView(fault, fault.href ? [" ", h("a", { href: fault.href }, t("configuration.to-conflict"))] : null));
 }
 
 /** The options of one group: those that are set, always in view, and below them the others, folded. */

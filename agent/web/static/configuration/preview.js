@@ -5,11 +5,12 @@ import { button, fill, h, named } from "../dom.js";
 import { diffView, unifiedLines } from "../history/diff.js";
 import { serially } from "../live.js";
 import { t } from "../strings.js";
-import { paintFaults } from "./option_form.js";
+import { kindsView } from "./findings.js";
 
 /** A list with more is folded. */
 const LONG = 8;
-const RANK = { error: 0, warning: 1, info: 2 };
+/** In a question, a difference of more lines is folded. */
+const LONG_DIFF = 30;
 
 /** Ask what the draft would do: the answer of a dry run, or the Problem that it was refused with. */
 export async function tryOut(parts, { preview = false } = {}) {
@@ -44,42 +45,34 @@ function lines(title, items) {
   return h("details", {}, h("summary", { class: "file-name" }, t("configuration.folded", { title, n: items.length })), list);
 }
 
-/** What was found, the worst first; many mere notes are folded. */
-function problemsView(problems) {
-  const listOf = (found) => {
-    const list = h("ul", { class: "faults" });
-    paintFaults(list, found);
-    return found.length > 0 && list;
-  };
-  const sorted = [...problems].sort((a, b) => RANK[a.severity] - RANK[b.severity]);
-  const notes = sorted.filter(({ severity }) => severity === "info");
-  if (notes.length <= LONG) return listOf(sorted);
-  const folded = h("details", {}, h("summary", {}, t("configuration.folded", { title: t("configuration.notes"), n: notes.length })), listOf(notes));
-  return h("div", {}, listOf(sorted.filter(({ severity }) => severity !== "info")), folded);
+/** The difference of a node's files; in `brief` a long one is folded. */
+function nodeFilesView(diff, brief) {
+  const folded = brief && unifiedLines(diff).length > LONG_DIFF;
+  return folded ? h("details", {}, h("summary", {}, t("configuration.files-change")), filesView(diff, 4)) : filesView(diff, 4);
 }
 
 /** Why a dry run was refused; what stands among its problems is not said again above them. */
 function refusalView({ message, hint, problems }) {
   const said = problems.some((problem) => message.startsWith(problem.message));
-  return [said ? null : h("p", { class: "fault" }, named(message)), said || !hint ? null : h("p", {}, named(hint)), problemsView(problems)];
+  return [said ? null : h("p", { class: "fault" }, named(message)), said || !hint ? null : h("p", {}, named(hint)), kindsView(problems)];
 }
 
-function effectView({ preview }) {
+function effectView({ preview }, brief) {
   const { append = [], disable = [] } = preview?.allow_list ?? {};
   return [
     ...(preview?.nodes ?? []).map(({ nodes, tools_version: version, diff, skipped }) => h("section", { class: "node-files" },
       h("h3", {}, named(nodes.join(", ")), " ", h("span", { class: "muted" }, version ? t("configuration.tools", { version }) : t("configuration.tools-unknown"))),
-      problemsView(skipped), diff ? filesView(diff, 4) : h("p", { class: "muted" }, t("configuration.files-stay")))),
+      kindsView(skipped), diff ? nodeFilesView(diff, brief) : h("p", { class: "muted" }, t("configuration.files-stay")))),
     lines(t("configuration.allow-list-comes"), append.map((wwid) => h("code", {}, wwid))),
     lines(t("configuration.allow-list-goes"), disable.map((wwid) => h("code", {}, wwid))),
   ];
 }
 
 /** What dry runs said: all that is wrong or warned about before all that would be written. */
-export function answersView(answers) {
+export function answersView(answers, { brief = false } = {}) {
   const refused = answers.filter((answer) => answer instanceof Problem);
   const taken = answers.filter((answer) => !(answer instanceof Problem));
-  return [...refused.flatMap(refusalView), problemsView(taken.flatMap(({ warnings }) => warnings)), ...taken.flatMap(effectView)].filter(Boolean);
+  return [...refused.flatMap(refusalView), kindsView(taken.flatMap(({ warnings }) => warnings)), ...taken.flatMap((answer) => effectView(answer, brief))].filter(Boolean);
 }
 
 export class Preview {
@@ -124,8 +117,8 @@ export class Preview {
     const name = (wwid) => h("code", {}, wwid);
     const said = ({ message, hint }) => named([message, hint].filter(Boolean).join(" · "));
     const parts = [
-      problemsView(refused.map((fault) => ({ ...fault, severity: "error" }))),
-      problemsView(skipped),
+      kindsView(refused.map((fault) => ({ ...fault, severity: "error" }))),
+      kindsView(skipped),
       ...(diff ? filesView(diff, 3) : []),
       lines(t("configuration.allow-list-comes"), list.append.map(name)),
       lines(t("configuration.allow-list-goes"), list.disable.map(name)),

@@ -1,7 +1,8 @@
 // What is changed and not saved, what is wrong with it, the reason, and the buttons that end it: below the panel as long as there is anything.
 
-import { attr, button, freshId, h, keyed, text } from "../dom.js";
+import { attr, button, freshId, h, text } from "../dom.js";
 import { t } from "../strings.js";
+import { paintKinds } from "./findings.js";
 
 const SAID = 4;
 
@@ -38,11 +39,8 @@ export class SaveBar {
     this.element.hidden = said.length === 0 && this.reason === "";
     const more = said.length - SAID;
     text(this.what, said.length === 0 ? t("configuration.preview-nothing") : `${t("configuration.changes", { n: said.length })}: ${[...said.slice(0, SAID), ...(more > 0 ? [t("configuration.more-changes", { n: more })] : [])].join(", ")}`);
-    keyed(this.findings, problems, (found) => `${found.severity} ${found.key} ${found.option} ${found.message}`,
-      (found) => h("li", { class: "finding", "data-severity": found.severity },
-        h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${found.severity}`)}: `), h("bdi", {}, found.message),
-        found.key && button(t("configuration.show"), () => this.goTo(found), { class: "small quiet", "aria-label": t("configuration.show-what", { what: [name(found.key), found.option].filter(Boolean).join(", ") }) }),
-        found.hint ? h("bdi", { class: "hint" }, found.hint) : null));
+    paintKinds(this.findings, problems, (found) =>
+      found.key && button(t("configuration.show"), () => this.goTo(found), { class: "small quiet", "aria-label": t("configuration.show-what", { what: [name(found.key), found.option].filter(Boolean).join(", ") }) }));
     this.findings.hidden = problems.length === 0;
     const [message, link] = this.fault.children;
     link.hidden = fault?.code !== "conflict-open";

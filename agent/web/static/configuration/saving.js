@@ -9,6 +9,7 @@ import { answersView } from "./preview.js";
 
 /**
  * The writes that save a draft and the overrides, as both are now: `{method, path, content, digest, query}` with `removed`, the keys that go;
+ * `unlisted`, those of LUNs that are taken off all hosts;
  * `send()`, after which what was typed since is wanted on top of what was saved; and for an answer that never came `isIn(theirs)`, whether all
  * of it is in what was read later, and `settle(theirs)`, which goes on from there.
  */
@@ -25,6 +26,7 @@ function sectionsOf(draft, reason) {
   return {
     ...one,
     removed: draft.touched.filter((key) => draft.status(key) === "removed"),
+    unlisted: draft.touched.filter((key) => draft.unlists(key)),
     async send() {
       const { digest } = await write(one.method, one.path, { ...one.content, digest: one.digest });
       const now = await read("/v1/config").catch(() => null);
@@ -45,6 +47,7 @@ function textOf(overrides, reason) {
   return {
     ...one,
     removed: text === "" ? ["overrides"] : [],
+    unlisted: [],
     async send() {
       const { digest } = await write(one.method, one.path, { ...one.content, digest: from, query: one.query });
       overrides.rebase(text, digest, overrides.text === typed ? text : overrides.text);
@@ -54,16 +57,21 @@ function textOf(overrides, reason) {
   };
 }
 
-/** Ask whether it is meant, if a write takes sections away or is warned about. `answers` are those of the dry runs. */
-export async function sure(writes, answers, names) {
-  const removed = writes.flatMap((each) => each.removed);
-  if (!removed.length && !answers.some(({ warnings }) => warnings.length)) return true;
+const takesAway = (writes) => writes.some(({ removed, unlisted }) => removed.length || unlisted.length);
+
+/** Whether writes must be asked about: they take something away or are warned about. Notes alone are no question. */
+export const needsAsking = (writes, answers) => takesAway(writes) || answers.some(({ warnings }) => warnings.some(({ severity }) => severity !== "info"));
+
+/** Ask whether it is meant. `answers` are those of the dry runs. */
+export function sure(writes, answers, names) {
+  const told = (words, keys) => keys.length > 0 && h("p", {}, t(words, { what: keys.map((key) => keyName(key, names)).join(", ") }));
   return dialog({
     title: t("configuration.sure"),
     // It scrolls by itself, so that what it begins with, the warnings, and the buttons below it are in view.
     content: h("div", { class: "answers long", tabindex: 0, role: "group", "aria-label": t("configuration.sure-what") },
-      removed.length ? h("p", {}, t("configuration.sure-removed", { what: removed.map((key) => keyName(key, names)).join(", ") })) : null,
-      answersView(answers)),
-    action: t("configuration.save"), cancel: t("shell.cancel"), danger: removed.length > 0,
+      told("configuration.sure-removed", writes.flatMap(({ removed }) => removed)),
+      told("configuration.sure-unlisted", writes.flatMap(({ unlisted }) => unlisted)),
+      answersView(answers, { brief: true })),
+    action: t("configuration.save"), cancel: t("shell.cancel"), danger: takesAway(writes),
   });
 }

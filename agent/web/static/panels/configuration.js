@@ -3,23 +3,24 @@
 import { get, Problem, read, UNREACHABLE } from "../api.js";
 import { Defaults } from "../configuration/defaults.js";
 import { DEFAULTS, documentOf, Draft, STORAGE, WWID } from "../configuration/draft.js";
+import { paintKinds } from "../configuration/findings.js";
 import { Luns } from "../configuration/luns.js";
-import { paintFaults } from "../configuration/option_form.js";
 import { Overrides } from "../configuration/overrides.js";
 import { Preview, tryOut } from "../configuration/preview.js";
 import { SaveBar } from "../configuration/save_bar.js";
-import { sure, writesOf } from "../configuration/saving.js";
+import { needsAsking, sure, writesOf } from "../configuration/saving.js";
 import { Storages } from "../configuration/storages.js";
 import { askSections, askText } from "../configuration/three_way.js";
 import { attr, dialog, h, text } from "../dom.js";
 import { who } from "../history/who.js";
+import { focusIsLost, isShown } from "../focus.js";
 import { keyName } from "../history/keys.js";
 import { serially } from "../live.js";
 import { Matrix } from "../multipath/rows.js";
 import { lunNames } from "../names.js";
 import { number, t } from "../strings.js";
 
-const PARTS = ["defaults", "luns", "storages", "overrides", "preview"];
+const PARTS = ["luns", "defaults", "storages", "overrides", "preview"];
 const OVERRIDES = "overrides";
 const EVENTS = ["edit", "late-edit", "conflict-opened", "conflict-resolved", "snapshot-taken", "resumed", "gap"];
 const TYPING_MS = 400;
@@ -52,6 +53,8 @@ class Configuration {
   /** Writes that were sent and never answered. */
   #lost = [];
   #visible = false;
+  /** The control of a part that had the focus last. */
+  #workedAt = null;
 
   constructor(root, app) {
     this.#app = app;
@@ -65,7 +68,9 @@ class Configuration {
   // -- the shell's calls -----------------------------------------------------------------------------------------------
 
   show({ part, key = "", option = "" }) {
-    this.#part = PARTS.includes(part) ? part : key ? partOf(key) : PARTS[0];
+    // Who comes back to a draft finds the part that was left.
+    const otherwise = !this.#visible && this.#dirty ? this.#part : PARTS[0];
+    this.#part = PARTS.includes(part) ? part : key ? partOf(key) : otherwise;
     this.#wanted = key ? { key, option } : null;
     this.#visible = true;
     this.#paintParts();
@@ -95,7 +100,7 @@ class Configuration {
     this.readOnly = h("p", { class: "card told", hidden: true }, t("configuration.read-only"));
     this.changed = h("div", { class: "card told moved", role: "status", hidden: true }, h("span", {}), h("button", { type: "button", class: "small", on: { click: () => this.#compare() } }, t("configuration.compare")));
     this.problems = h("section", { class: "card told", "aria-label": t("configuration.standing"), hidden: true }, h("h2", {}, t("configuration.standing")), h("ul", { class: "faults" }));
-    this.body = h("div", { class: "parts" });
+    this.body = h("div", { class: "parts", on: { focusin: ({ target }) => (this.#workedAt = target) } });
     this.bar = new SaveBar({ save: () => this.#save(), discard: () => this.#discard(), preview: () => this.#app.go("configuration", { part: "preview" }), goTo: (found) => this.#app.go("configuration", { part: partOf(found.key), key: found.key, option: found.option }) });
     root.append(h("div", { class: "panel-head" }, h("h1", {}, t("configuration.title")), this.summary), this.tabs, this.readOnly, this.changed, this.problems, this.body, this.bar.element);
   }
@@ -184,6 +189,7 @@ class Configuration {
 
   /** Show both sides and the base, and go on from theirs with what is wanted here. Whether everything was taken up. */
   async #compare() {
+    if (!this.#visible) return this.#putOff();
     const { sections, text: overrides } = this.#moved;
     const by = this.#by;
     if (sections) {
@@ -258,14 +264,23 @@ class Configuration {
     const { sections, text: overrides } = this.#moved;
     this.changed.hidden = this.#saving || !((sections && this.#draft.dirty) || (overrides && this.#parts.overrides.dirty));
     text(this.changed.firstElementChild, t("configuration.moved", { by: this.#by || t("configuration.three.somebody") }));
-    paintFaults(this.problems.lastElementChild, this.#standing);
+    paintKinds(this.problems.lastElementChild, this.#standing);
     this.problems.hidden = this.#standing.length === 0;
     this.#count();
     const touched = this.#draft.touched;
-    const said = [...touched, ...(this.#parts.overrides.dirty ? [OVERRIDES] : [])].map((key) => `${keyName(key, this.#names)} (${t(`configuration.${this.#draft.status(key) || "changed"}`)})`);
+    const said = [...touched, ...(this.#parts.overrides.dirty ? [OVERRIDES] : [])].map((key) => `${keyName(key, this.#names)} (${t(`configuration.${this.#draft.unlists(key) ? "unlisted" : this.#draft.status(key) || "changed"}`)})`);
     const lint = this.#parts.overrides.dirty ? this.#parts.overrides.errors.map((found) => ({ ...found, key: OVERRIDES, option: "" })) : [];
+    const wasOpen = !this.bar.element.hidden;
     this.bar.update({ said, problems: [...this.#found.problems.filter(({ key }) => key !== OVERRIDES), ...lint], fault: this.#found.fault, busy: this.#saving, locked, name: (key) => keyName(key, this.#names) });
+    if (wasOpen && this.bar.element.hidden) this.#goOn();
     this.#app.badge("configuration", this.#dirty ? "•" : "", t("configuration.unsaved"));
+  }
+
+  /** The bar is gone, and the focus with it: it goes back to what was worked at, else to the part's search or its tab. */
+  #goOn() {
+    if (!this.#visible || !focusIsLost()) return;
+    const places = [this.#workedAt, this.#parts[this.#part].search, this.tabs.querySelector("[aria-current]")];
+    places.find((each) => isShown(each) && !each.disabled)?.focus({ preventScroll: true });
   }
 
   #count() {
@@ -307,7 +322,10 @@ class Configuration {
     const answers = await tryOut(writes, { preview: true });
     const refused = answers.find((answer) => answer instanceof Problem);
     if (refused) throw refused;
-    if (!(await sure(writes, answers, this.#names))) return false;
+    if (needsAsking(writes, answers)) {
+      if (!this.#visible) return this.#putOff();
+      if (!(await sure(writes, answers, this.#names))) return false;
+    }
     this.#lost = [];
     for (const [index, each] of writes.entries()) {
       try {
@@ -319,6 +337,12 @@ class Configuration {
       this.#found = { problems: [], fault: null };
     }
     return true;
+  }
+
+  /** A question is not asked over another panel, and who went there must not believe that all was saved. */
+  #putOff() {
+    this.#app.notice(t("configuration.put-off"));
+    return false;
   }
 
   async #refused(fault) {
