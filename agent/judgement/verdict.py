@@ -144,7 +144,7 @@ def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Itera
         yield f"no answer from {listed(suspect, _NAMED)}"
     elif not ailing and not rest:
         unwell = [evidence.name_of(row.id) for kind in RESOURCES for row in evidence.rows[kind].values() if row.state is judged.state]
-        yield f"{judged.state}: {listed(unwell, _NAMED)}"
+        yield f"{'down on some nodes' if judged.state is RollUp.PARTIAL else judged.state}: {listed(unwell, _NAMED)}"
 
 
 def _ailing(row: Row) -> _Ailing | None:
