@@ -263,7 +263,7 @@ SIXTEEN = [f"n{number}" for number in range(1, 17)]
 
 def _sixteen(body: dict[str, Any]) -> None:
     def lun(name: str, state: str, **cells: Any) -> dict[str, Any]:
-        return brief(name, {node: ["healthy", 4, 4] for node in SIXTEEN} | cells, alias=name, state=state)
+        return brief(ARRAY + name, {node: ["healthy", 4, 4] for node in SIXTEEN} | cells, alias=name, state=state)
 
     body["reporters"] = {name: {"state": "fresh", "age_seconds": 1.0} for name in SIXTEEN}
     body["resources"] = [
@@ -282,16 +282,19 @@ def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: A
     names, wheres = page.locator(".lun-name"), page.locator(".lun-where:visible")
     expect(names).to_have_text(["g-down", "f-one", "e-accepted", "d-two", "c-three", "b-silent", "a-well"])
     expect(page).to_have_title(re.compile(r"^\(5\) Multipath"))
+    expect(row(page, f"{ARRAY}e-accepted").locator(".mark")).to_have_attribute("data-state", "last-path")
     icon = page.evaluate("() => document.querySelector('link[rel=icon]').href")
     assert icon.endswith("/failed-5.svg") and ">5<" in page.request.get(icon).text()
     for width in (1920, 1280, 360):
         page.set_viewport_size({"width": width, "height": 740})
         expect(page.locator(".head.array")).to_be_visible(visible=width == 1920)
         expect(wheres).to_have_text(["n16 0/4, +1", "n15 1/4, +2", "n3 1/1", "n1 2/4", "n1 3/4", "n2 unknown"])
-        assert page.locator(".lun-where, .lun-where > *").evaluate_all("(all) => all.every((e) => e.scrollWidth <= e.clientWidth)")
+        assert page.locator(".words > :not(.lun-sub), .lun-where > *").evaluate_all(
+            "(all) => all.every((e) => e.scrollWidth <= e.clientWidth)"
+        )
     accessible(page)
-    row(page, "f-one").locator("button.lun").press("ArrowRight")
-    expect(cell(page, "f-one", 1)).to_be_focused()
+    row(page, f"{ARRAY}f-one").locator("button.lun").press("ArrowRight")
+    expect(cell(page, f"{ARRAY}f-one", 1)).to_be_focused()
     page.get_by_role("button", name="one path left 2").click()
     expect(names).to_have_text(["f-one", "e-accepted"])
 

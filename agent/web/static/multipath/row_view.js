@@ -2,7 +2,7 @@
 
 import { attr, h, named, text, visible } from "../dom.js";
 import { codeText, size, t } from "../strings.js";
-import { cellLabel, cellText, gravityOf, onLastPath, sameCell, stateWord, worstOf } from "./cells.js";
+import { cellLabel, cellText, gravityOf, LAST_PATH, onLastPath, sameCell, stateWord, worstOf } from "./cells.js";
 
 /** The columns before those of the nodes. */
 export const FIXED = ["name", "array", "size", "storages"];
@@ -47,10 +47,8 @@ export class RowView {
     if (row === this.#row) return changed;
     const before = this.#row;
     this.#row = row;
-    if (before?.state !== row.state) {
-      attr(this.mark, "data-state", row.state);
-      attr(this.element, "data-row-state", row.state);
-    }
+    attr(this.mark, "data-state", row.lastPath && ["healthy", "degraded"].includes(row.state) ? LAST_PATH : row.state);
+    attr(this.element, "data-row-state", row.state);
     if (before?.about !== row.about) this.#paintAbout(row);
     const gravity = gravityOf(row.flags);
     if (gravity || before?.flags.length) {
