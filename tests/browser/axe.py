@@ -14,6 +14,7 @@ from playwright.sync_api import Page
 
 VERSION = "4.10.3"
 SHA256 = "0f2b4d7dcdf7d1219df8d1959ad68e565f51d14c3f0d88bb71cd59abeb956292"
+WCAG_22 = {"target-size": {"enabled": True}}
 COLOURS = ["color-contrast", "link-in-text-block"]
 
 
@@ -51,11 +52,11 @@ def _fetch(package: Path) -> None:
 
 
 def broken_rules(page: Page, script: str) -> list[str]:
-    """What axe-core finds in what a page shows now: all its default rules in the light, and those of colours in the dark."""
+    """What axe-core finds in what a page shows now: its default rules and WCAG 2.2 in the light, and those of colours in the dark."""
     if not page.evaluate("() => 'axe' in window"):
         page.evaluate(f"() => {{ {script} }}")
     found = []
-    schemes: dict[Literal["dark", "light"], dict[str, list[str]]] = {"dark": {"runOnly": COLOURS}, "light": {}}
+    schemes: dict[Literal["dark", "light"], dict[str, object]] = {"dark": {"runOnly": COLOURS}, "light": {"rules": WCAG_22}}
     for scheme, rules in schemes.items():
         page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
         for rule in page.evaluate(

@@ -9,6 +9,7 @@ from playwright.sync_api import Locator, Page, expect
 
 from scripts.cluster.nodes import Cluster
 from scripts.cluster.sample import LUN_A, LUN_B, device
+from tests.browser.axe import broken_rules, source
 from tests.browser.test_configuration import DEVICE, STALE, go, option, see, write_overrides
 
 Check = Callable[[Page, str], None]
@@ -34,6 +35,8 @@ def test_the_login(cluster: Cluster, visit: Any, axe: Check) -> None:
     page.goto(f"http://127.0.0.1:{cluster.nodes[0].web_port}/login")
     page.wait_for_selector("pre")
     axe(page, "login")
+    page.locator("main").evaluate("main => main.append(document.createElement('button'))")
+    assert "button-name" in "".join(broken_rules(page, source())), "what is broken is found"
 
 
 def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> None:
