@@ -110,7 +110,7 @@ def test_defaults_are_a_form_of_the_option_model(nodes: list[Node], panel: Any, 
     assert len(shown) > 3 and all("marginal" in name or "marginal" in model[name]["note"] for name in shown)
     page.get_by_label("Find an option").fill("")
     accessible(page)
-    screenshot(page, "configuration")
+    screenshot(page, "defaults")
 
 
 def test_an_edit_is_saved_with_its_reason_in_one_edit_and_the_form_stays(nodes: list[Node], panel: Any) -> None:

@@ -80,7 +80,7 @@ def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visi
     assert cell(page, LUN_A, "n2").get_attribute("data-same") == row(page, LUN_A).get_attribute("data-same") == "yes"
     page.wait_for_selector(".chip[data-state=degraded] strong:text-is('1')")
     accessible(page)
-    screenshot(page, "multipath")
+    screenshot(page, "multipath-degraded")
     n2.ask_host(f"reinstate path {device(0, 1)}")
     page.wait_for_function(reads, arg=[element, "healthy"], timeout=3000)
     assert page.evaluate("() => window.moved") == 0, "no element came or went: nothing flickers"
