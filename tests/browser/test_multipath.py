@@ -285,7 +285,7 @@ def test_headers_sort(cluster: Any, visit: Any) -> None:
     page.wait_for_url(lambda url: "sort" not in url)
     n2.ask_host(f"fail path {device(1, 1)}")
     shows(page, LUN_B, "n2", "degraded")
-    page.get_by_role("button", name="n2: ").click()
+    page.locator(".grid-head").get_by_role("button", name="n2: ").click()
     page.wait_for_url(lambda url: url.endswith("sort=node%3An2"))
     assert names.all_inner_texts() == ["vmpool-b", "vmpool-a"]
 
@@ -418,7 +418,7 @@ def answers(cluster: Any) -> Callable[..., None]:
 
 def test_hostile_names_are_text(cluster: Any, visit: Any, answers: Any, accessible: Any) -> None:
     node = cluster.nodes[0]
-    page = visit(node).page
+    page = visit(node, viewport={"width": 1280, "height": 1600}).page  # all rows are in sight
     answers(page, 30)
     page.reload()
     page.wait_for_selector(".grid[aria-rowcount='33']")

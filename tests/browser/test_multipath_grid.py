@@ -200,14 +200,14 @@ def test_the_direction_of_sorting_by_a_node_is_seen(cluster: Any, visit: Any) ->
     tally = page.locator(".head.node .tally").nth(1)
     arrow = "(element) => getComputedStyle(element, '::after').content"
     for expected in ('"↑"', '"↓"', "none"):
-        page.get_by_role("button", name="n2: ").click()
+        page.locator(".grid-head").get_by_role("button", name="n2: ").click()
         assert tally.evaluate(arrow) == expected
 
 
 def test_a_node_in_maintenance_is_named_so_and_its_tally_is_quiet(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1).page
-    head = page.get_by_role("button", name="n3: ")
+    head = page.locator(".grid-head").get_by_role("button", name="n3: ")
     expect(head).to_be_visible()
     expect(head.locator(".in-maintenance")).to_be_hidden()
     colour = "(element) => getComputedStyle(element.querySelector('.tally')).color"
