@@ -65,6 +65,7 @@ def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: C
 
     page.locator("#nav").get_by_role("link", name="Events").click()
     page.wait_for_selector(".event")
+    page.set_viewport_size({"width": 360, "height": 640})  # its links stand closest here
     axe(page, "events")
 
 
