@@ -1,6 +1,7 @@
 // Undoing an edit: what that would change is shown first, and again if the configuration changed while it was looked at.
 
 import { read, segment, write } from "../api.js";
+import { kindsView } from "../configuration/findings.js";
 import { dialog, fill, h } from "../dom.js";
 import { t } from "../strings.js";
 import { diffView, unifiedLines } from "./diff.js";
@@ -9,7 +10,7 @@ import { short } from "./keys.js";
 /** Ask, and undo the edit; the edit that did it, or null. Raises a Problem if it cannot be undone. */
 export async function revert(edit) {
   const path = `/v1/history/${segment(edit)}`;
-  const shown = h("div", { class: "revert-preview" });
+  const shown = h("div", { class: "revert-preview", tabindex: 0, role: "group", "aria-label": t("history.revert.what") });
   let digest;
 
   async function look() {
@@ -18,7 +19,7 @@ export async function revert(edit) {
     const lines = unifiedLines(body.diff);
     fill(shown,
       lines.length ? diffView(lines) : h("p", { class: "muted" }, t("history.revert.no-diff")),
-      body.warnings.map((warning) => h("p", { class: "revert-warning" }, [warning.message, warning.hint].filter(Boolean).join(" · "))));
+      kindsView(body.warnings));
   }
 
   await look();
