@@ -81,6 +81,7 @@ class Job:
         """Without scrolling."""
         expect(what).to_contain_text(words)
         expect(what).to_be_in_viewport(ratio=0.9)
+        assert what.evaluate("(element) => element.scrollWidth <= element.clientWidth"), "it is cut off"
 
     def took(self, clicks: int) -> None:
         assert self.page.evaluate("window.clicks") == clicks
