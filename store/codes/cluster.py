@@ -49,7 +49,7 @@ CONFLICTS = MEMBERSHIP.code(
     "conflicts",
     WARNING,
     "entries of the configuration were changed on both sides",
-    "Abschnitte der Konfiguration haben gleichzeitige Werte",
+    "Einträge der Konfiguration wurden auf beiden Seiten geändert",
     "`pathmesh conflicts`, then `pathmesh resolve`",
 )
 CONFIG_BEHIND = MEMBERSHIP.code(
