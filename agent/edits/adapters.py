@@ -11,7 +11,7 @@ from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.health.expected import Baseline
-from apply.health.replaced import Replacement, replacements
+from apply.health.replaced import Replacement, hiding_nothing, replacements
 from store.errors import ConflictError, UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM
 from store.health.matrix import CellState
@@ -49,6 +49,7 @@ async def accept_adapter(
     listed = {*subsystems, *(wwid for wwid, lun in picture.config.model.luns.items() if lun.enabled)}
     known = {wwid: baseline for wwid, baseline in baselines.items() if wwid in listed}
     luns = await asyncio.to_thread(lambda: replacements({wwid: cell.read(MapDetail) for wwid, cell in cells.items()}, known, ports))
+    luns = {wwid: hiding_nothing(each, cells[wwid].reasons if wwid in cells else ()) for wwid, each in luns.items()}
     taken = {wwid: each for wwid, each in luns.items() if not each.obstacle}
     digest = hashlib.sha256(msgspec.json.encode(taken)).hexdigest()
     if shown not in (None, digest):

@@ -9,6 +9,10 @@ from apply.cells.multipath_map import MapDetail
 from apply.health.classify import USABLE
 from apply.health.expected import Baseline
 from apply.host.path_identity import ANY, parse
+from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
+
+_SILENCED = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)
+"""What any acceptance may declare to be right, beside the loss of paths."""
 
 
 class Replacement(NamedTuple):
@@ -25,6 +29,14 @@ def replacements(maps: Mapping[str, MapDetail], baselines: Mapping[str, Baseline
     there = {"", *map(_plain, ports), *(_port(path.id) for detail in maps.values() for path in detail.path_list)}
     found = {wwid: _replacement(maps.get(wwid, MapDetail()), baselines[wwid], there) for wwid in sorted(baselines)}
     return {wwid: each for wwid, each in found.items() if each is not None}
+
+
+def hiding_nothing(found: Replacement, reasons: Collection[str]) -> Replacement:
+    """With an obstacle if accepting would also end one of the cell's `reasons`, which nobody has looked at."""
+    hidden = ", ".join(code for code in _SILENCED if code in reasons)
+    if found.obstacle or not hidden:
+        return found
+    return found._replace(obstacle=f"that could also hide {hidden}; if its paths are right as they are: `pathmesh lun accept`")
 
 
 def _replacement(detail: MapDetail, baseline: Baseline, ports: Collection[str]) -> Replacement | None:

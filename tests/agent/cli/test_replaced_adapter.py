@@ -61,3 +61,17 @@ def test_from_the_loss_to_the_acceptance(tmp_path: Path, settings_in: Any, live_
         assert node.get("/v1/luns/one")["nodes"]["n1"]["acked"]["expires"] is None
         assert "nothing to change" in pathmesh("lun accept-adapter").stderr
         assert "warning: n1: one path left" in pathmesh("lun accept two").stderr
+
+
+def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path, settings_in: Any, live_node: Any, run: Any) -> None:
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+    socket = ("--socket", str(settings.api.socket))
+    with live_node(settings, luns=luns("a", "a")) as node:
+        run(*socket, "defaults", "set", "learn-window=0")
+        run(*socket, "lun", "add", A)
+        wait_paths(node, (1, 1))
+    with live_node(settings, luns=luns("c", "c")) as node:
+        wait_paths(node, (1, 2))
+        said = run(*socket, "lun", "accept-adapter").stderr
+        assert node.get("/v1/dump")["acks"] == {} and "is left out" in said and "single-path" in said
