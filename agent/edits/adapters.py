@@ -48,8 +48,14 @@ async def accept_adapter(
         raise UsageError(f"{name} does not know its paths now", code="cell-unknown", hint="see `pathmesh doctor`")
     listed = {*subsystems, *(wwid for wwid, lun in picture.config.model.luns.items() if lun.enabled)}
     known = {wwid: baseline for wwid, baseline in baselines.items() if wwid in listed}
-    luns = await asyncio.to_thread(lambda: replacements({wwid: cell.read(MapDetail) for wwid, cell in cells.items()}, known, ports))
-    luns = {wwid: hiding_nothing(each, cells[wwid].reasons if wwid in cells else ()) for wwid, each in luns.items()}
+    others = [picture.cells_of(peer, kind) for peer in picture.heard() if peer != name for kind in (MULTIPATH_MAP, NVME_SUBSYSTEM)]
+
+    def judged() -> Iterator[tuple[str, Replacement]]:
+        for wwid, each in replacements({wwid: cell.read(MapDetail) for wwid, cell in cells.items()}, known, ports).items():
+            peers = [count for told in others if wwid in told and (count := len(told[wwid].read(MapDetail).path_list))]
+            yield wwid, hiding_nothing(each, cells[wwid].reasons if wwid in cells else (), peers)
+
+    luns = await asyncio.to_thread(lambda: dict(judged()))
     taken = {wwid: each for wwid, each in luns.items() if not each.obstacle}
     digest = hashlib.sha256(msgspec.json.encode(taken)).hexdigest()
     if shown not in (None, digest):

@@ -1,13 +1,13 @@
 """Which expected paths of a LUN went with an adapter, and whether new ones stand in their place. Pure."""
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from ipaddress import ip_address
 from typing import NamedTuple
 
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import USABLE
-from apply.health.expected import Baseline
+from apply.health.expected import Baseline, usual
 from apply.host.path_identity import ANY, parse
 from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
 
@@ -31,8 +31,13 @@ def replacements(maps: Mapping[str, MapDetail], baselines: Mapping[str, Baseline
     return {wwid: each for wwid, each in found.items() if each is not None}
 
 
-def hiding_nothing(found: Replacement, reasons: Collection[str]) -> Replacement:
-    """With an obstacle if accepting would also end one of the cell's `reasons`, which nobody has looked at."""
+def hiding_nothing(found: Replacement, reasons: Collection[str], peers: Sequence[int]) -> Replacement:
+    """With an obstacle if accepting would also end one of the cell's `reasons`, which nobody has looked at.
+
+    `peers` say how many paths other nodes have: while old and new ones count together, the cell does not tell that it has fewer.
+    """
+    if len(found.kept) < (usual(peers) or 0):
+        reasons = (*reasons, FEWER_THAN_PEERS)
     hidden = ", ".join(code for code in _SILENCED if code in reasons)
     if found.obstacle or not hidden:
         return found

@@ -4,7 +4,7 @@ import pytest
 
 from apply.cells.multipath_map import ListedPath, MapDetail
 from apply.health.expected import Acceptance, Baseline, accept, observe
-from apply.health.replaced import Replacement, replacements
+from apply.health.replaced import Replacement, hiding_nothing, replacements
 
 
 def paths(words: str) -> list[str]:
@@ -50,3 +50,9 @@ def test_without_new_paths_in_their_place_it_is_left_out(steps: str) -> None:
 )
 def test_a_port_without_a_link_is_still_there(path: str, port: str) -> None:
     assert found(Baseline((path,)), "c1", port) is None and found(Baseline((path,)), "c1") is not None
+
+
+def test_fewer_paths_than_the_others_have_are_not_accepted_with_an_adapter():
+    found = Replacement(["old-a", "old-b"], ["a", "b"], ["a", "b"], "")
+    assert "fewer-than-peers" in hiding_nothing(found, (), [4, 4]).obstacle
+    assert hiding_nothing(found, (), [2, 2, 4]) == hiding_nothing(found, (), []) == found
