@@ -135,6 +135,7 @@ def test_luns_nodes_and_storages_follow(nodes: list[Node]) -> None:
         return found.keys() == {"proxmox:vmdata", "proxmox:archive"} and {each["state"] for each in found.values()} == {"healthy"}
 
     wait_for("n1 knows the storages of both", settled, 60)
+    wait_for("n2 has heard n1", lambda: theirs(second)["proxmox:vmdata"]["status"].get("n1", {}).get("state") == "healthy", 60)
     vmdata, archive = theirs(second)["proxmox:vmdata"], theirs(first)["proxmox:archive"]
     assert (vmdata["nodes"], [lun["wwid"] for lun in vmdata["luns"]]) == (["n1", "n2"], [LUN_A])
     assert (archive["nodes"], [lun["wwid"] for lun in archive["luns"]]) == (["n2"], [LUN_B])
