@@ -108,8 +108,9 @@ def test_a_client_without_any_key(pair: tuple[Node, Node]) -> None:
         dealer.linger = 0
         for port in (good.ports[0], good.ports[2]):
             dealer.connect(f"tcp://127.0.0.1:{port}")
-        for _ in range(100):
-            dealer.send_multipart([b"x" * 100] * 5, zmq.NOBLOCK)
+        with contextlib.suppress(zmq.Again):  # both ports have refused it already
+            for _ in range(100):
+                dealer.send_multipart([b"x" * 100] * 5, zmq.NOBLOCK)
         well(good)
 
 

@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 import pytest
 
-import gossip.sync.authoring
 import store.replica.level
+import store.replica.person
 from gossip.wire import codec
 from gossip.wire.codec import HEADER_BYTES, decode, encode
 from gossip.wire.messages import TYPES, Alive, Delta, Fetch, Hello, Moved, Probe, Ranges
@@ -141,7 +141,7 @@ def mixed(world: Make, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[A
             return msgspec.msgpack.encode(msgspec.msgpack.decode(encode_body(edit)) | MORE)
 
         for target, name, value in (
-            (w, "dispatch", dispatched), (w, "start", started), (w, "_transmit", transmitted), (gossip.sync.authoring, "encode_body",
+            (w, "dispatch", dispatched), (w, "start", started), (w, "_transmit", transmitted), (store.replica.person, "encode_body",
             encoded),
             (store.replica.level, "KIND_LEVELS", tomorrow),
         ):  # fmt: skip

@@ -15,6 +15,7 @@ BODIES: dict[str, Any] = {
     "AllowBody": {"portals": ["127.0.0.1"]},
     "AcceptBody": {},
     "ActivateBody": {},
+    "AdapterBody": {},
     "CarriedBody": {"text": ""},
     "ConfirmBody": {"digest": ""},
     "RotateBody": {},
