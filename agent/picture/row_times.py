@@ -11,6 +11,7 @@ import structlog
 
 from agent.picture.cell_view import Since
 from agent.picture.row_versions import Key
+from agent.picture.saving import saving
 from store.errors import PathmeshError
 from store.health.matrix import CellState, RollUp, Row
 from store.records import Records
@@ -82,14 +83,8 @@ class RowTimes:
             self._saved[kind, resource] = None
             with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # what cannot be read is removed
                 self._saved[kind, resource] = self._troubles[kind, resource] = msgspec.json.decode(data, type=_Trouble)
-        writing = asyncio.create_task(self._save_forever(records), name="since")
-        try:
+        async with saving(self._save_forever(records), lambda: self._save(records), name="since"):
             yield
-        finally:
-            writing.cancel()
-            with suppress(asyncio.CancelledError):
-                await writing
-            await self._save(records)
 
     async def _save_forever(self, records: Records) -> None:
         begun = time.monotonic()

@@ -15,6 +15,7 @@ import structlog
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.maintenance import read_seconds
 from agent.picture.own_time import Mark, OwnTime, Reading, read_clocks
+from agent.picture.saving import saving
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.document import Options
@@ -90,14 +91,8 @@ class Terms:
         self._inherits = True
         self._look({*stored, *self._engine.replica.fold})
         self._inherits = self._engine.member is None
-        writing = asyncio.create_task(self._save_forever(records), name="terms")
-        try:
+        async with saving(self._save_forever(records), lambda: self._save(records), name="terms"):
             yield
-        finally:
-            writing.cancel()
-            with suppress(asyncio.CancelledError):
-                await writing
-            await self._save(records)
 
     def _look(self, keys: Iterable[str]) -> None:
         for key in keys:
