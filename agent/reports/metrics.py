@@ -73,8 +73,8 @@ class _Scrape(Collector):
             family = self._families[name]
             family.add_sample(family.name, self._labels | labels, value)
 
-    def status(self, name: str, evidence: Evidence, /, **labels: str) -> None:
-        self.add(name, Status.UNKNOWN if self.old else status_of(standing(evidence)), **labels)
+    def status(self, name: str, status: Status, /, **labels: str) -> None:
+        self.add(name, Status.UNKNOWN if self.old else status, **labels)
 
     def findings(self, name: str, findings: Iterable[Finding]) -> None:
         counts = Counter((each.code, each.severity.value, each.about.value) for each in findings)
@@ -99,8 +99,9 @@ async def metrics_text(node: Node) -> bytes:
 
 def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:
     own = of_node(whole, scrape.node)
-    scrape.status("node_status", own)
-    scrape.findings("node_findings", standing(own).findings)
+    judged = standing(own)
+    scrape.status("node_status", status_of(judged))
+    scrape.findings("node_findings", judged.findings)
     for row, part in lun_by_lun(own):
         shown = whole.rows[row.kind][row.id].nodes[scrape.node]
         detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
@@ -109,8 +110,8 @@ def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Map
             lun = model.luns.get(row.id)
             kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
             scrape.add("lun_size_bytes", detail.size_bytes, **labels)
-        judged = lun_verdict(row, part).status if part.reporters else Status.OK  # else this node is in maintenance
-        scrape.add(f"{kind}_status", Status.UNKNOWN if scrape.old else judged, **labels)
+        status = lun_verdict(row, part).status if part.reporters else Status.OK  # else this node is in maintenance
+        scrape.status(f"{kind}_status", status, **labels)
         for name, count in _paths(shown, detail).items():
             scrape.add(f"{kind}_paths_{name}", count, **labels)
     for storage in storages:
@@ -141,7 +142,7 @@ def _paths(shown: ShownCell, detail: MapDetail) -> dict[str, int | None]:
 
 def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
     here, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
-    scrape.status("storage_status", of_storage(own, storage), **labels)
+    scrape.status("storage_status", status_of(standing(of_storage(own, storage))), **labels)
     if here["state"] != CellState.UNKNOWN:
         group, sessions = here.get("vg", {}), here.get("sessions", {})
         scrape.add("storage_size_bytes", group.get("size_bytes"), **labels)
