@@ -4,15 +4,15 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.judgement.cluster import Evidence
+from agent.judgement.redundancy import WITH_PATHS
 from apply.options.problems import Problem
 from store.codes.finding import Finding
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
 from store.codes.table import matters
 from store.document import STORAGE_PREFIX, WWID_PREFIX
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
+from store.health.cells import MULTIPATH_MAP, STORAGE
 from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, roll_up
 
-WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
 _SECTIONS = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
 _AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
 """Whoever finds it, it is the matter of every node that has the LUN."""

@@ -4,9 +4,12 @@ import msgspec
 
 from apply.cells.multipath_map import PathCounts, no_paths
 from store.codes.entry import Severity
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.detail import Detail
 from store.health.matrix import CellState, Row, ShownCell
 
+WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
+"""The kinds whose cells count paths."""
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
 
 

@@ -7,8 +7,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from agent.judgement.cluster import RESOURCES, Evidence, Judgement, judge
-from agent.judgement.parts import WITH_PATHS
-from agent.judgement.redundancy import ailing_nodes, usable_paths
+from agent.judgement.redundancy import WITH_PATHS, ailing_nodes, usable_paths
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity

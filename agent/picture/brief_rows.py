@@ -7,14 +7,14 @@ reasons, what its node said last of a cell that is not known now (else null), an
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from agent.judgement.redundancy import WITH_PATHS
 from agent.picture.cell_view import Since, known_last
 from agent.picture.config_view import ConfigView
 from apply.cells.multipath_map import MapDetail
 from store.codes.table import worst_first
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
+from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import Row, ShownCell
 
-_WITH_PATHS = frozenset({MULTIPATH_MAP, NVME_SUBSYSTEM})
 _COUNTED = 3
 """A cell's state and counts, which are always told."""
 _TOLD = ("alias", "vendor", "product", "size_bytes")
@@ -28,7 +28,7 @@ def brief_cell(shown: ShownCell) -> list[Any]:
     last: str | None = None
     flags: list[str] = []
     if cell is not None:
-        if cell.kind in _WITH_PATHS:
+        if cell.kind in WITH_PATHS:
             detail = cell.read(MapDetail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
             flags = sorted(detail.flags, key=worst_first)
@@ -55,7 +55,7 @@ def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
 
 def brief_row(row: Row, config: Mapping[str, Any], since: Since) -> dict[str, Any]:
     """One row in brief. `config` is what `configured` gave. With `since_before` the row reads so "since before" its `since`."""
-    told = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in _WITH_PATHS else {}
+    told = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in WITH_PATHS else {}
     return {
         "kind": row.kind,
         "id": row.id,

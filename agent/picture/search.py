@@ -7,6 +7,7 @@ from typing import Literal
 
 import msgspec
 
+from agent.judgement.redundancy import WITH_PATHS
 from agent.picture.told import Told
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.nvme_subsystem import SubsystemDetail
@@ -101,7 +102,7 @@ def search(text: str, document: Document, former: Mapping[str, Collection[str]],
 def _on_node(sought: _Sought, told: Told, node: str) -> Iterator[tuple[str, By, str]]:
     for lun in told.visible_luns(node):
         yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in sought.devices)
-    for kind in (MULTIPATH_MAP, NVME_SUBSYSTEM):
+    for kind in WITH_PATHS:
         for wwid, cell in told.cells_of(node, kind).items():
             if found := next(_in_cell(sought, cell), None):
                 yield wwid, *found

@@ -6,7 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from agent.judgement.cluster import Evidence
-from agent.judgement.parts import WITH_PATHS, lun_by_lun, of_node, of_nodes, of_resources
+from agent.judgement.parts import lun_by_lun, of_node, of_nodes, of_resources
+from agent.judgement.redundancy import WITH_PATHS
 from agent.judgement.verdict import Status, Verdict, lun_verdict, verdict
 from agent.node import Node
 from agent.picture.lun_names import lun_names
