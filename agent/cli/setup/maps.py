@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from agent.settings.file import MultipathSettings
 from apply.multipathd.client import MultipathdClient, MultipathdError
+from store.errors import listed
 
 ANSWER_SECONDS = 2.0
 MOST_NAMED = 8
@@ -22,8 +23,7 @@ def outlook(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
         if not names:
             yield "this host has no maps; the agent makes one of each LUN that it sees and that the cluster configures"
             return
-        more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
-        yield f"maps of this host: {', '.join(names[:MOST_NAMED])}{more}"
+        yield f"maps of this host: {listed(names, MOST_NAMED)}"
     if joined:
         yield "as soon as the agent starts it applies the cluster's configuration (`pathmesh config show` on a member):"
     else:
