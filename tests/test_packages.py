@@ -48,5 +48,4 @@ def test_what_a_package_says_it_exports_is_what_it_exports(path: Path) -> None:
     assert len(exported) == len(set(exported))
     assert all(hasattr(module, name) for name in exported)
     local = {name for name in bound if not name.startswith("_")} | {name for name in bound if name.startswith("__")}
-    if path.parent != Path("agent/cli"):  # which imports its root command for `main` alone
-        assert local == set(exported)
+    assert local == set(exported)
