@@ -68,7 +68,7 @@ async def test_own_edits_have_room_before_they_are_written(bench: Bench, scribe:
     founding, actor = scribe.founding("n1"), scribe.actor("n1")
     second = scribe.registration("n1", scribe.member("n2"), {scribe.actor("n1"): 1})
     assert await bench.log.commit_edits([founding]) == 5
-    assert bench.disk.guards[-1].ceiling == 1, "there was room"
+    assert bench.disk.guards[-1] == bench.keeper.guard and bench.keeper.guard.ceiling == 1, "there was room"
     await bench.log.commit_edits([second])
     [_, during] = bench.disk.guards
     assert during is not None and during.fits(1, {actor: 1}) and during.fits(1, {actor: 2}), "whether or not the commit will be done"
