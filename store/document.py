@@ -24,6 +24,11 @@ def is_config_key(key: str) -> bool:
     return key == DEFAULTS or key.startswith((WWID_PREFIX, STORAGE_PREFIX))
 
 
+def in_document(key: str) -> bool:
+    """Whether the key is part of a document; members, acknowledgements and the cluster's own keys are not."""
+    return is_config_key(key) or key == OVERRIDES
+
+
 def config_keys(keys: Iterable[str]) -> list[str]:
     """The keys of the `config` document in canonical order: defaults, LUNs by WWID, storages by id (plain code-point order)."""
     return sorted(filter(is_config_key, keys), key=config_rank)

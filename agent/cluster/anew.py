@@ -12,14 +12,13 @@ from agent.disk import applied_clock, guard
 from agent.disk.birth import encode_birth
 from agent.disk.bootstrap import founding
 from agent.disk.recovery import OpenedState, open_state
-from agent.edits.draft import in_document
 from agent.host.allowed_portals import RECORD_KIND as PORTALS
 from agent.picture.config_view import ConfigView
 from agent.settings.file import Settings
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
 from gossip.join.tokens import RECORD_KIND as TOKENS
 from store import durable
-from store.document import Options
+from store.document import Options, in_document
 from store.errors import UsageError, listed
 from store.replica.clocks import dominates
 from store.replica.edits import Edit, encode_body, frozen_changes, seal

@@ -3,11 +3,10 @@
 from typing import Any
 
 from agent.cluster.admins import require_admin
-from agent.edits.draft import in_document
 from agent.edits.writer import Writer
 from agent.picture.cell_view import iso
 from gossip.engine import Engine
-from store.document import WWID_PREFIX
+from store.document import WWID_PREFIX, in_document
 from store.errors import ConflictError, UsageError, listed
 from store.replica import level
 from store.replica.clocks import Dot, dominates

@@ -22,7 +22,7 @@ from apply.config.validate import canonical, check_edit, check_excerpt, enough_t
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
-from store.document import OVERRIDES, STORAGE_PREFIX, Changes, Document, is_config_key
+from store.document import OVERRIDES, STORAGE_PREFIX, Changes, Document, in_document
 from store.errors import UsageError
 from store.limits import limit
 from store.section_config import text_digest
@@ -71,11 +71,6 @@ class Outcome:
     warnings: tuple[Problem, ...]
     diff: str
     luns: tuple[LunChange, ...]
-
-
-def in_document(key: str) -> bool:
-    """Whether the key is part of a document; members, acknowledgements and the cluster's own keys are not."""
-    return is_config_key(key) or key == OVERRIDES
 
 
 def draft(before: Document, changes: Changes, known: Known, most: int, *, whole: bool = False, stored: bool = False) -> Draft:

@@ -18,7 +18,7 @@ from agent.edits.writer import ConflictOpen, Expected, Writer, Written
 from agent.picture.lun_names import lun_names
 from agent.picture.picture import Picture
 from gossip.engine import Engine
-from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, is_config_key
+from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, in_document
 from store.errors import ConflictError, UsageError
 from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
@@ -293,7 +293,7 @@ class History:
 
     def _values_before(self, replica: Replica, signed: SignedEdit, past: Past) -> dict[str, Options | None]:
         edit = signed.edit
-        other = next((key for key in edit.changes if not (is_config_key(key) or key == OVERRIDES or key.startswith(ACKS))), None)
+        other = next((key for key in edit.changes if not (in_document(key) or key.startswith(ACKS))), None)
         if other is not None:
             raise UsageError(
                 f"edit {short(edit.dot)} changes {other}: members and the cluster itself are not reverted",

@@ -9,7 +9,7 @@ from agent.picture.picture import Picture
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.health.outcome import ApplyState
 from gossip.engine import Engine
-from store.document import OVERRIDES, is_config_key
+from store.document import in_document
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Reporter
@@ -27,7 +27,7 @@ def rollout(engine: Engine, picture: Picture, dot: Dot) -> dict[str, Any]:
     `done` says that every member has it: applied where it concerns hosts (the configuration and the overrides do), else committed.
     """
     signed = engine.replica.signed(dot)
-    hosts = signed is None or any(_for_hosts(key) for key in signed.edit.changes)  # collected: what it was is not asked, only where it is
+    hosts = signed is None or any(in_document(key) for key in signed.edit.changes)  # collected: what it was is not asked, only where it is
     reporters = picture.reporters()
     nodes = [_standing(engine, picture, member.name, dot, reporters, hosts=hosts) for member in engine.replica.registry.active]
     ended = {APPLIED, NOT_APPLICABLE} if hosts else {COMMITTED}
@@ -47,14 +47,10 @@ def rollout(engine: Engine, picture: Picture, dot: Dot) -> dict[str, Any]:
 
 async def newest(history: History) -> Dot:
     """The newest edit of the configuration or the overrides. UsageError `not-found` if nobody ever wrote."""
-    found = await history.newest(_for_hosts)
+    found = await history.newest(in_document)
     if found is None:
         raise UsageError("nobody has written a configuration yet", code="not-found", hint="name an edit of `pathmesh config history`")
     return found
-
-
-def _for_hosts(key: str) -> bool:
-    return is_config_key(key) or key == OVERRIDES
 
 
 def _standing(engine: Engine, picture: Picture, name: str, dot: Dot, reporters: Mapping[str, Reporter], *, hosts: bool) -> dict[str, Any]:

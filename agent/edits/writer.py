@@ -15,7 +15,7 @@ from typing import Any
 
 from agent.access.people import acting_person
 from agent.edits.aside import aside
-from agent.edits.draft import Draft, Known, Outcome, draft, in_document, outcome, small_draft
+from agent.edits.draft import Draft, Known, Outcome, draft, outcome, small_draft
 from agent.edits.emptying import check_overrides_replaced, check_replaced
 from agent.edits.hosts_seen import HostsSeen
 from agent.edits.lun_changes import LunChange
@@ -26,7 +26,7 @@ from apply.options.problems import Problem
 from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
-from store.document import OVERRIDES, Changes, Options, is_config_key
+from store.document import OVERRIDES, Changes, Options, in_document, is_config_key
 from store.errors import ConflictError, UsageError
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE

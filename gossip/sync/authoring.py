@@ -20,7 +20,7 @@ from store.codes.cluster import CONFIG_BEHIND, JOINING, LEFT, NAME_TAKEN, RETIRE
 from store.codes.files import CLONED, RESTORED
 from store.codes.host import STOPPING
 from store.codes.trust import EDITS_DAMAGED
-from store.document import OVERRIDES, Options, is_config_key
+from store.document import Options, in_document
 from store.limits import limit
 from store.replica.authors import CLUSTER_KEY
 from store.replica.clocks import ACTOR_BYTES, Actor, Vector
@@ -127,7 +127,7 @@ class Authoring:
             return CLONED, "another process runs with this node's keys, and the cluster listens to that one: this one is read-only"
         if self._intake.own_pending.total() + behind >= limit("pending_local_edits"):
             return "busy", "too many edits wait for the disk: try again"
-        if state.replica.unknown_kinds and event.kind != RESOLVE and any(is_config_key(key) or key == OVERRIDES for key in event.changes):
+        if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):
             # Its context would cover what it does not know: it would replace that unseen, and nobody would hear of a conflict.
             return CONFIG_BEHIND, "a newer version wrote edits that this one does not know: upgrade it, or write on a node that does"
         allowed = share(found.role if found is not None else Role.ADMIN, event.kind, members_only=of_members(event.changes))

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 
-from store.document import OVERRIDES, is_config_key
+from store.document import in_document
 from store.replica.authors import Authors
 from store.replica.clocks import Dot, Vector, covers
 from store.replica.edits import Edit, decode_edit
@@ -22,7 +22,7 @@ def unconfirmed(log: EditLog, authors: Authors, fallen: Mapping[Dot, End], floor
         entry = log.entry(dot)
         collected = covers(floor, dot) and covers(floor, end.deed.dot)  # no floor passes what is not confirmed
         if entry is not None and end.cuts and not collected and not covers(decode_edit(entry.raw).edit.context, end.deed.dot):
-            wanted[dot] = [key for key in entry.keys if is_config_key(key) or key == OVERRIDES]
+            wanted[dot] = [key for key in entry.keys if in_document(key)]
     if not wanted:
         return {}
     written: dict[str, list[Edit]] = {key: [] for keys in (*wanted.values(), [CONFIRMED_KEY]) for key in keys}

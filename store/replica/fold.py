@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from store.document import OVERRIDES, Options, is_config_key
+from store.document import Options, in_document, is_config_key
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import CHANGE, Edit
 from store.replica.level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
@@ -234,7 +234,7 @@ class Fold:
         last, keys = self._winners, [*self._moved]
         if last is None or last.level != self.level:
             last, keys = Winners(self.level, {}, {}, {}), [*self]
-        sections = {key for key in keys if is_config_key(key) or key == OVERRIDES}
+        sections = {key for key in keys if in_document(key)}
         document, order = (last.document.copy(), last.order.copy()) if sections else (last.document, last.order)
         others = last.others.copy()
         for key in keys:
