@@ -35,4 +35,5 @@ def test_where_the_order_decides_it_counts() -> None:
 def test_the_level_of_the_cluster_counts() -> None:
     levels = iter([1, 1, 2, 2])
     models = SharedModels(lambda: next(levels))
-    assert [models(ONE, {}).level for _ in range(4)] == [1, 1, 2, 2]
+    found = [models(ONE, {}) for _ in range(4)]
+    assert [model.level for model in found] == [1, 1, 2, 2] and found[0] is found[1] and found[2] is found[3]
