@@ -277,6 +277,15 @@ def _sixteen(body: dict[str, Any]) -> None:
     ]
 
 
+def test_array_size_and_storages_stand_under_their_heads_where_there_is_room(told: Any) -> None:
+    page = told(_sixteen)
+    page.set_viewport_size({"width": 1920, "height": 740})
+    expect(page.locator(".grid-row .array").first).to_be_visible()
+    for column in (2, 3, 4, 5, 20):
+        head, below = (page.locator(f".{part} [aria-colindex='{column}']").first.bounding_box() for part in ("grid-head", "grid-row"))
+        assert (head["x"], head["width"]) == (below["x"], below["width"]), f"column {column} stands under its head"
+
+
 def test_fewest_paths_come_first_and_the_row_says_where(told: Any, accessible: Any) -> None:
     page = told(_sixteen)
     names, wheres = page.locator(".lun-name"), page.locator(".lun-where:visible")
