@@ -2,13 +2,12 @@
 
 import asyncio
 import time
-from pathlib import Path
 from statistics import median
 
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import Daemon, Timing
 from scripts.benchmarks.matrix import NEVER_MS, allow, write_luns, wwid
-from scripts.benchmarks.rig import PATIENCE_SECONDS, scratch
+from scripts.benchmarks.rig import PATIENCE_SECONDS, cpu_seconds, scratch
 from scripts.benchmarks.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
@@ -75,6 +74,5 @@ def _at_rest(node: Node) -> float:
 
 
 def _cpu_ms(node: Node) -> float:
-    """Of all threads, finer than clock ticks (the kernel's Documentation/scheduler/sched-stats.rst)."""
     assert node.agent is not None
-    return sum(int(file.read_text().split()[0]) for file in Path(f"/proc/{node.agent.pid}/task").glob("*/schedstat")) / 1e6
+    return cpu_seconds(node.agent.pid) * 1e3
