@@ -1,7 +1,6 @@
 """Health on its way: this node's own to the others, the others' into what is shown, and in a large cluster on to further peers."""
 
 from collections.abc import Callable
-from math import isfinite
 
 import msgspec
 from msgspec.structs import replace
@@ -15,7 +14,7 @@ from gossip.state import State
 from gossip.sync.antientropy import AntiEntropy
 from gossip.wire.messages import Delta, Digest
 from store.codes.cluster import EQUIVOCATION, HEALTH_CUT, HEALTH_OVERSIZED
-from store.health.cells import Cell, is_repeated
+from store.health.cells import Cell
 from store.health.streams import Cut, HealthDelta, Merge, cut_down, is_plain
 from store.limits import limit
 
@@ -38,7 +37,6 @@ class Pulse:
         self.waits = False
         """Whether a change of this node's own waits for its turn to be pushed."""
         self._state = state
-        self._fitted: dict[tuple[str, str], Cell] = {}
         self._mesh = mesh
         self._pull = pull
         self._vitals = vitals
@@ -58,9 +56,7 @@ class Pulse:
         own = state.exchange.own
         before = own.cut
         own.clock_tag = state.clocks.tag
-        cells = [self._fit(cell) for cell in event.cells]
-        self._fitted = {cell.key: cell for cell in cells}
-        moved = own.report(cells, now_ms)
+        moved = own.report(event.cells, now_ms, self._fit)
         if own.cut > before:
             state.alarm(HEALTH_CUT, f"this node's health is too large to be sent: without {own.cut.name.lower()}")
         if moved:
@@ -80,9 +76,6 @@ class Pulse:
 
     def _fit(self, cell: Cell) -> Cell:
         """The cell, or the little of it that every peer takes."""
-        before = self._fitted.get(cell.key)
-        if before is not None and is_repeated(cell, before) and isfinite(cell.observed_at):
-            return cell
         if is_plain(cell) and len(msgspec.msgpack.encode(cell)) <= limit("cell_bytes"):
             return cell
         self._state.counters["cells_oversized"] += 1

@@ -247,7 +247,7 @@ class HealthStream:
         """Make these the content. The mapping is not changed any more."""
         self.entries = entries
         self.map_hash = map_hash(entries.values())
-        self.size = sum(e.size for e in entries.values())
+        self.size = sum([e.size for e in entries.values()])
 
     def age_ms(self, now_ms: int) -> int:
         """How old the newest beat is: what it had lived when it came, plus the time since. Milliseconds."""
@@ -350,22 +350,32 @@ class OwnStream:
         self.clock_tag = b""
         """What the next beat tells of the node's committed clock."""
         self._sign = sign
-        self._hashed: dict[_Key, tuple[Cell, bytes]] = {}
+        self._reported: dict[_Key, Cell] = {}
+        """The last snapshot, as it was fitted."""
         self._content: dict[_Key, bytes] = {}
         """The content hash of each cell that exists."""
         self._seal(self.stream.head)
 
-    def report(self, cells: Iterable[Cell], now_ms: int) -> bool:
-        """Take a whole snapshot; whether the content changed. What is missing from it becomes an absent entry."""
-        stream = self.stream
-        reported = [cell for cell in cells if cell.state != ABSENT]
+    def report(self, cells: Iterable[Cell], now_ms: int, fit: Callable[[Cell], Cell] = Cell.whole) -> bool:
+        """Take a whole snapshot; whether the content changed. What is missing from it becomes an absent entry.
+
+        `fit(cell)` gives what is told in a cell's place. A cell that repeats the one before is not looked into.
+        """
+        stream, before = self.stream, self._reported
+        reported = {(cell.kind, cell.id): cell for cell in cells if cell.state != ABSENT}
+        news = {
+            key: fit(cell)
+            for key, cell in reported.items()
+            if (old := before.get(key)) is not cell and (old is None or not is_repeated(cell, old))
+        }
+        reported.update(news)
         seq = stream.head.seq + 1
         for cut in Cut:
-            entries, content = self._map(reported, cut, seq)
-            if sum(e.size for e in entries.values()) <= limit("stream_bytes"):
+            entries, content = self._map(reported, reported if cut or self.cut else news, cut, seq)
+            if (stream.size if entries is stream.entries else sum([e.size for e in entries.values()])) <= limit("stream_bytes"):
                 break
-        self.cut = cut
-        if all(entry.seq < seq for entry in entries.values()):
+        self.cut, self._reported = cut, reported
+        if entries is stream.entries or seq not in [entry.seq for entry in entries.values()]:
             return False
         self._content = content
         stream.hold(entries)
@@ -386,24 +396,24 @@ class OwnStream:
         self.stream.hold({cell.key: hold_own(CellEntry(1, cell.whole())) for cell in self.stream.cells()})
         self._seal(Head(head.actor, epoch, 1, 1, self.clock_tag))
 
-    def _map(self, reported: Iterable[Cell], cut: Cut, seq: int) -> tuple[dict[_Key, Held], dict[_Key, bytes]]:
-        """The entries and their content hashes as they would be at `seq`; what did not change keeps its entry."""
-        stream = self.stream
-        entries: dict[_Key, Held] = {}
-        content: dict[_Key, bytes] = {}
-        hashed, self._hashed = self._hashed, {}
-        for whole in reported:
+    def _map(
+        self, reported: Mapping[_Key, Cell], news: Mapping[_Key, Cell], cut: Cut, seq: int
+    ) -> tuple[Mapping[_Key, Held], dict[_Key, bytes]]:
+        """The entries and their content hashes as they would be at `seq`, if only `news` may differ: the present ones, if none does."""
+        held, content = self.stream.entries, self._content.copy()
+        changed: dict[_Key, Held] = {}
+        for key, whole in news.items():
             cell = cut_down(whole, cut)
-            key = cell.key
-            known = hashed.get(key)
-            known = self._hashed[key] = known if known and is_repeated(cell, known[0]) else (cell, content_hash(cell))
-            content[key] = known[1]
-            old = stream.entries.get(key)
-            stays = old is not None and self._content.get(key) == content[key] and not (cut and old.cell.measures)
-            entries[key] = old if stays and old is not None else hold_own(CellEntry(seq, cell))
-        for key, old in stream.entries.items():
-            if key not in content:
-                entries[key] = old if old.cell.state == ABSENT else hold_own(CellEntry(seq, Cell(*key, ABSENT)))
+            content[key] = content_hash(cell)
+            if self._content.get(key) != content[key] or (cut and held[key].cell.measures):
+                changed[key] = hold_own(CellEntry(seq, cell))
+        if len(content) > len(reported):
+            for key in [key for key in content if key not in reported]:
+                del content[key]
+                changed[key] = hold_own(CellEntry(seq, Cell(*key, ABSENT)))
+        if not changed:
+            return held, content
+        entries = {**held, **changed}
         if len(entries) > limit("stream_cells"):
             # All at once: each time that one is forgotten, everybody finds another hash and asks for the whole map.
             entries = {key: entries[key] for key in content}

@@ -572,3 +572,20 @@ def test_cells_that_share_their_details_are_told_as_copies_are(steps: list[Any])
     for state, reasons, detail in steps:
         assert shared.report([Cell("k", "i", state, reasons, detail)], 0) == copied.report([Cell("k", "i", state, reasons, {**detail})], 0)
         assert shared.stream.map_hash == copied.stream.map_hash
+
+
+def test_a_cell_that_repeats_the_one_before_is_not_looked_into() -> None:
+    source, fitted = own(), []
+
+    def fit(found: Cell) -> Cell:
+        fitted.append(found.id)
+        return found
+
+    a, b, c = (cell(name, detail={"paths": 2}) for name in "abc")
+    assert source.report([a, b, c], 0, fit)
+    assert not source.report([c, b, msgspec.structs.replace(a, observed_at=1.0)], 1, fit)
+    assert source.report([a, msgspec.structs.replace(b, state="failed"), cell("d")], 2, fit)
+    assert shown(source.stream) == {"a": "healthy", "b": "failed", "d": "healthy"}
+    assert source.report([a, c], 3, fit)
+    assert shown(holder_of(source)) == {"a": "healthy", "c": "healthy"}
+    assert fitted == list("abcbdc")
