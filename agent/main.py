@@ -46,8 +46,6 @@ from agent.picture.picture import Picture
 from agent.picture.skew import ClockSkew
 from agent.settings.file import Settings
 from agent.systemd import configure, forbid_core_dumps, notify
-from agent.web.app import WebApp
-from agent.web.page import page_files
 from agent.web.serving import PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
@@ -258,6 +256,9 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         server = make_server(api, events.end_streams, protocol=local_protocol(settings.api.admin_group))
         page = None
         if logins.listen is not None:
+            from agent.web.app import WebApp
+            from agent.web.page import page_files
+
             page = PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), events.end_streams)
         sources.started()
         await events.save()

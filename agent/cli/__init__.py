@@ -14,11 +14,14 @@ def main() -> NoReturn:
     Modules live as long as the process, so the collector is kept from searching them: while they are loaded, and at the end.
     """
     gc.disable()
-    from agent.cli.shortcut import plain_status, run_status
+    from agent.cli.shortcut import plain_agent, plain_status, run_agent, run_status
 
     try:
         if (console := plain_status(sys.argv[1:], os.environ)) is not None:
             sys.exit(run_status(console))
+        if (console := plain_agent(sys.argv[1:], os.environ)) is not None:
+            gc.enable()
+            sys.exit(run_agent(console))
         from agent.cli.root import root
 
         gc.freeze()

@@ -5,6 +5,7 @@
 
 import sys
 from importlib import import_module
+from importlib.util import find_spec
 from threading import RLock
 from types import ModuleType
 from typing import Any
@@ -19,6 +20,10 @@ UNUSED = (
     "structlog.stdlib",
     "structlog.threadlocal",
 )
+PARTLY_USED = {
+    "uvicorn": {"Config": "uvicorn.config", "Server": "uvicorn.server"},  # the rest is its command line, with click and multiprocessing
+}
+"""Packages that only gather names from their modules: those that are used, and where each is from."""
 
 _loading = RLock()
 
@@ -44,3 +49,9 @@ def defer_unused() -> None:
         package, _, last = name.rpartition(".")
         if package:
             setattr(import_module(package), last, sys.modules[name])
+    for package, names in PARTLY_USED.items():
+        if package not in sys.modules and (spec := find_spec(package)) is not None:
+            stand_in = sys.modules[package] = _Deferred(package)
+            stand_in.__path__ = spec.submodule_search_locations or []
+            for name, module in names.items():
+                setattr(stand_in, name, getattr(import_module(module), name))

@@ -11,7 +11,7 @@ from agent.cli.base import Command, Group, Misuse, exits
 from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import text_of
-from agent.cli.unused_modules import defer_unused
+from agent.cli.shortcut import serve
 
 if TYPE_CHECKING:
     from agent.settings.file import Settings
@@ -106,11 +106,7 @@ def _read_token() -> str:
 @click.pass_obj
 def agent(console: Console) -> None:
     """Run the agent of this node in the foreground, as the systemd unit does."""
-    settings = console.settings()
-    defer_unused()
-    from agent.main import run
-
-    exits(run(settings))
+    exits(serve(console))
 
 
 @click.group(cls=Group)

@@ -10,6 +10,9 @@ from agent.cli.unused_modules import UNUSED, defer_unused
 defer_unused()
 import agent.main
 assert not {"_lzma", "html.entities", "logging.handlers", "aiosqlite", "cryptography"} & set(sys.modules)
+import uvicorn.lifespan.off
+assert not {"uvicorn.main", "multiprocessing", "agent.web.page"} & set(sys.modules)
+assert uvicorn.run and uvicorn.Server is sys.modules["uvicorn"].Server
 
 import asyncio, http.client, importlib.metadata, pathlib
 from html import escape
