@@ -12,7 +12,7 @@ import os
 import sqlite3
 import stat
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
@@ -37,6 +37,7 @@ from store.database.quarantine import set_aside
 from store.database.reader import Reader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import bring_up_to_date
+from store.database.wal import lengthen
 from store.database.worker import Worker
 from store.errors import UnavailableError
 from store.failpoints import reach
@@ -105,9 +106,13 @@ class Database:
         """Everything that was committed."""
         return await self._run(self._load)
 
-    async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
+    async def make_room(self) -> None:
+        """Make later commits quicker: see `store.database.wal`."""
+        await self._run(self._make_room)
+
+    def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
         """Append edits to the log in one transaction; on the disk when it returns. Returns when that was (CLOCK_MONOTONIC, ns)."""
-        return await self._run(self._commit_edits, tuple(batch))
+        return self._run(self._commit_edits, tuple(batch))
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
         """Put this base below the log in one transaction; on the disk when it returns.
@@ -182,8 +187,8 @@ class Database:
 
     # -- on the store's thread ----------------------------------------------------------------------------------------
 
-    async def _run(self, function: Callable[..., _Result], *arguments: Any) -> _Result:
-        return await self._worker.run(self._mapped, function, arguments)
+    def _run(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
+        return self._worker.run(self._mapped, function, arguments)
 
     def _mapped(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         try:
@@ -199,6 +204,10 @@ class Database:
                 {row.node: row.stream for row in self._durable.execute(select(health))},
                 self._durable.execute(select(base.c.body)).scalar(),
             )
+
+    def _make_room(self) -> None:
+        with self._durable.begin():
+            lengthen(self.path)
 
     def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
         """On the driver's own connection: every edit waits for this on every node, and SQLAlchemy would treble its processor time."""
