@@ -41,6 +41,7 @@ from agent.events.log import EventLog
 from agent.events.sources import EventSources
 from agent.host.loops import Host
 from agent.listeners import Listeners
+from agent.news import News
 from agent.node import Node
 from agent.picture.picture import Picture
 from agent.picture.skew import ClockSkew
@@ -158,6 +159,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         state = await open_state(settings)
         birth, keys, database, guard = state.birth, state.keys, state.database, state.keeper
         stack.push_async_callback(database.close)
+        await database.make_room()
         events = EventLog(database)
         await events.open()
         stack.push_async_callback(events.close)
@@ -204,8 +206,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         keeper = HealthKeeper(database, engine)
         news = asyncio.Event()
 
-        def published(change: Publish) -> None:
-            picture.news(change)
+        def followed(change: Publish) -> None:
             events.stir()
             host.news(change)
             keeper.news(change)
@@ -219,12 +220,16 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
                 guard.follow(engine.replica.registry.active)
 
+        told = News(picture.news, followed, lambda key: engine.replica.fold.in_conflict(key))
+        stack.callback(told.tell)
+
         def alarmed(alarm: Alarm) -> None:
+            told.tell()
             alarms.raise_alarm(alarm.code, alarm.message)
             sources.alarmed(alarm)
 
         guarded = GuardedLog(database, guard, applied_clock)
-        runner = Runner(engine, transport, guarded, published=published, alarmed=alarmed, recording=recording)
+        runner = Runner(engine, transport, guarded, published=told.publish, alarmed=alarmed, recording=recording)
         stack.push_async_callback(runner.stop)
         host.attach(runner)
         writer = Writer(engine, runner, picture, host.portals.known)
@@ -245,7 +250,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         levels = Levels(engine, writer, picture)
         history, sources = History(engine, picture, writer, database), EventSources(engine, picture, events, members.standing)
         acting = (runner, picture, writer, host, members, alarms, departure, levels, skew)
-        node = Node(settings, birth, *acting, counters, history, events, sources, logins, endings, rekeying, address)
+        node = Node(settings, birth, *acting, counters, history, events, sources, logins, endings, rekeying, address, told)
         if settings.alerts.wanted:
             from agent.alerts.loop import Alerts  # with mail and HTTP clients, which other agents do without
 

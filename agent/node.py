@@ -18,6 +18,7 @@ from agent.events.alarms import Alarms
 from agent.events.log import EventLog
 from agent.events.sources import EventSources
 from agent.host.loops import Host
+from agent.news import News
 from agent.picture.picture import Picture
 from agent.picture.shared_answer import SharedAnswer
 from agent.picture.skew import ClockSkew
@@ -53,6 +54,7 @@ class Node:
     endings: Endings
     keys: Rekeying
     address: OwnAddress
+    news: News
     status: SharedAnswer = field(default_factory=SharedAnswer)
     metrics: SharedAnswer = field(default_factory=SharedAnswer)
     unserved: dict[Code, str] = field(default_factory=dict)

@@ -28,7 +28,6 @@ from gossip.events import (
     LocalEdit,
     LocalSnapshot,
     Located,
-    Publish,
     Rebased,
     RebaseFailed,
     SendRefused,
@@ -347,7 +346,7 @@ class Engine:
         if self.caught_up is not self._settled:
             self._settled = not self._settled
             if self._settled:
-                self._state.effects.append(Publish(settled=True))
+                self._state.publish_settled()
         return self._drain()
 
     def _drain(self) -> list[Effect]:

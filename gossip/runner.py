@@ -4,9 +4,10 @@ import asyncio
 import itertools
 import time
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Protocol
+from functools import partial
+from typing import Any, Protocol
 
 from gossip.engine import Engine
 from gossip.events import (
@@ -59,7 +60,7 @@ EPOCH_AGAIN_SECONDS = 1.0
 class Log(Protocol):
     """Where edits are made durable. PathmeshError from any method: nothing of that call was kept."""
 
-    async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
+    def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
         """Durable when it returns, which says since when (CLOCK_MONOTONIC, ns)."""
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
@@ -112,7 +113,7 @@ class Runner:
         self._requests: dict[int, asyncio.Future[Dot]] = {}
         self._numbers = itertools.count(1)
         self._cursor = itertools.count(1)
-        self._commits: set[asyncio.Task[None]] = set()
+        self._commits: set[asyncio.Future[Any]] = set()
         self._closed = False
         self._withdrawn = False
         self._timer: asyncio.TimerHandle | None = None
@@ -218,14 +219,14 @@ class Runner:
             futures.append(asyncio.get_running_loop().create_future())
             self._requests[request] = futures[-1]
             self.dispatch(replace(edit, request=request, more=len(futures) < len(edits)))
-        return tuple(await asyncio.gather(*futures))
+        return (await futures[0],) if len(futures) == 1 else tuple(await asyncio.gather(*futures))
 
     def observe(self, cells: Iterable[Cell]) -> None:
         """Report this node's whole health."""
         self.dispatch(LocalSnapshot(tuple(cells)))
 
     def _perform(self, effects: list[Effect]) -> None:
-        self.rebasing = self.rebasing or any(isinstance(effect, Rebase) for effect in effects)
+        self.rebasing = self.rebasing or Rebase in map(type, effects)
         pending = deque(effects)
         full: set[str] = set()
         while pending:
@@ -236,8 +237,9 @@ class Runner:
                 case Send():
                     pending.extend(self._send(effect, full))
                 case Commit():
-                    self._write(self._commit(effect.batch))
+                    self._commit(effect.batch)
                 case Rebase():
+                    self._published(Publish())  # who has not read the last edits yet must do it before they leave the log
                     self._write(self._rebase(effect))
                 case SetEpoch():
                     self._write(self._set_epoch(effect.epoch))
@@ -276,15 +278,26 @@ class Runner:
             answers.extend(self._tell(SendRefused(key, effect.message)))
         return answers
 
-    async def _commit(self, batch: tuple[SignedEdit, ...]) -> None:
+    def _commit(self, batch: tuple[SignedEdit, ...]) -> None:
+        """Without a task where the log needs none: every edit waits for this on every node."""
+        if not self._closed:
+            commit = asyncio.ensure_future(self._log.commit_edits(batch))
+            self._commits.add(commit)
+            commit.add_done_callback(partial(self._committed, batch))
+
+    def _committed(self, batch: tuple[SignedEdit, ...], commit: asyncio.Future[int]) -> None:
+        self._commits.discard(commit)
+        if commit.cancelled():
+            return
         try:
-            durable_at = await self._log.commit_edits(batch)
-        except PathmeshError as fault:
-            self._perform(self._tell(CommitFailed(batch, fault.message)))
-        else:
+            if isinstance(failure := commit.exception(), PathmeshError):
+                self._perform(self._tell(CommitFailed(batch, failure.message)))
+                return
             for signed in batch:
-                self._trace("edit", str(signed.dot), durable_at)
+                self._trace("edit", str(signed.dot), commit.result())
             self._perform(self._tell(Committed(batch)))
+        except Exception as fault:
+            self._break(fault)
 
     async def _rebase(self, effect: Rebase) -> None:
         try:
@@ -319,9 +332,9 @@ class Runner:
             return
         task = asyncio.get_running_loop().create_task(writing)
         self._commits.add(task)
-        task.add_done_callback(self._commit_ended)
+        task.add_done_callback(self._write_ended)
 
-    def _commit_ended(self, task: asyncio.Task[None]) -> None:
+    def _write_ended(self, task: asyncio.Task[None]) -> None:
         self._commits.discard(task)
         if not task.cancelled() and (fault := task.exception()) is not None:
             self._break(fault)

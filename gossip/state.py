@@ -80,3 +80,11 @@ class State:
     def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), standing: Iterable[str] = ()) -> None:
         """Tell readers what moved."""
         self.effects.append(Publish(frozenset(keys), frozenset(health), frozenset(standing)))
+
+    def publish_settled(self) -> None:
+        """Tell readers that nothing lacks any more; with the news of the edit that lacked, if that was the last thing."""
+        last = self.effects[-1] if self.effects else None
+        if isinstance(last, Publish):
+            self.effects[-1] = Publish(last.keys, last.health, last.standing, settled=True)
+        else:
+            self.effects.append(Publish(settled=True))

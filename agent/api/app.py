@@ -10,7 +10,7 @@ from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.routing import Route
+from starlette.routing import Route, Router
 from starlette.types import Receive, Scope, Send
 
 from agent import __version__
@@ -83,7 +83,21 @@ def make_app(node: Node) -> Starlette:
         by_path.setdefault(operation.path, {})[operation.method] = operation
     start = CatchingUp(lambda: is_caught_up(node.runner.engine))
     routes = [Route(_route(path), _Endpoint(node, operations, start), methods=list(operations)) for path, operations in by_path.items()]
-    return Starlette(routes=routes, exception_handlers={PathmeshError: pathmesh_error, HTTPException: http_error, Exception: unforeseen})
+    app = Starlette(exception_handlers={PathmeshError: pathmesh_error, HTTPException: http_error, Exception: unforeseen})
+    app.router = _Router(routes)
+    return app
+
+
+class _Router(Router):
+    """Looks an address without parameters up: Starlette would try the pattern of each route before it."""
+
+    def __init__(self, routes: list[Route]) -> None:
+        super().__init__(routes)
+        self._plain = {(method, route.path): route.app for route in routes if not route.param_convertors for method in route.methods or ()}
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        endpoint = self._plain.get((scope["method"], scope["path"])) if scope["type"] == "http" else None
+        await (endpoint or self.app)(scope, receive, send)
 
 
 def _route(path: str) -> str:
@@ -130,6 +144,7 @@ class _Endpoint:
     async def _answer(self, operation: Operation, request: Request, send: Send) -> None:
         if not operation.at_once:
             await self._start.wait()
+        self._node.news.tell()
         response = await operation.handler(self._node, request)
         await response(request.scope, request.receive, send)
 

@@ -1,6 +1,6 @@
 """The database as the runner's log, with the guard file kept ahead of it."""
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Iterable
 
 from agent.disk.applied_clock import AppliedClock
 from agent.disk.guard import Keeper
@@ -19,15 +19,16 @@ class GuardedLog:
         self._applied = applied
         self._actor = keeper.guard.birth.actor
 
-    async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
-        """Durable when it returns, which says since when (CLOCK_MONOTONIC, ns)."""
+    def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
+        """Durable when it is done, which says since when (CLOCK_MONOTONIC, ns)."""
         edits = tuple(batch)
         own = [signed.edit.counter for signed in edits if signed.edit.actor == self._actor]
-        if own:
-            await self._keeper.reserve(max(own), durable=min(own) - 1)
+        return self._commit_own(edits, own) if own else self._database.commit_edits(edits)
+
+    async def _commit_own(self, edits: tuple[SignedEdit, ...], counters: list[int]) -> int:
+        await self._keeper.reserve(max(counters), durable=min(counters) - 1)
         durable_at = await self._database.commit_edits(edits)
-        if own:
-            self._keeper.committed(max(own))
+        self._keeper.committed(max(counters))
         return durable_at
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:

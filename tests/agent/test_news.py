@@ -1,0 +1,35 @@
+import asyncio
+
+import pytest
+
+from agent.news import News
+from gossip.events import Publish
+
+pytestmark = pytest.mark.anyio
+
+
+def keys(*names, **more):
+    return Publish(frozenset(names), **more)
+
+
+async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
+    first, later = [], asyncio.Queue()
+    news = News(first.append, later.put_nowait, lambda _: False)
+    news.publish(keys("wwid/a", settled=True))
+    news.publish(keys("wwid/b"))
+    assert len(first) == 2 and later.empty()
+    assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", "wwid/b", settled=True)
+    news.tell()
+    assert later.empty()
+
+
+@pytest.mark.parametrize(
+    "other",
+    [keys(), keys(settled=True), keys("storage/s", "wwid/b"), keys("member/n2"), keys("wwid/both"), keys("wwid/b", health={"n2"})],
+)
+async def test_other_news_neither_waits_nor_overtakes(other):
+    later = []
+    news = News(lambda _: None, later.append, "wwid/both".__eq__)
+    news.publish(keys("wwid/a"))
+    news.publish(other)
+    assert later == [keys("wwid/a"), other]
