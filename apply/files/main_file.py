@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
+from apply.syntax.blocks import read_blocks
 from apply.syntax.lexer import quote
-from apply.syntax.reader import read
 from store.limits import limit
 
 _SPECIAL_IN_ERE = re.compile(r"[.\[\](){}\\*+?^$|]")
@@ -50,7 +50,7 @@ class MainFile:
 @lru_cache(maxsize=2)
 def read_main_file(text: str) -> MainFile:
     """What the text of a main file on the disk sets, whichever version wrote it."""
-    root = read(text)
+    root = read_blocks(text)
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
 
 

@@ -11,7 +11,7 @@ from apply.multipathd.facts import Asks, Version, read_version
 from apply.multipathd.readings import Readings
 from apply.multipathd.topology import PATHS_COMMAND, Live
 from apply.multipathd.topology import parse as parse_maps
-from apply.syntax.reader import read
+from apply.syntax.blocks import read_blocks
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError
 
@@ -60,7 +60,7 @@ class Daemon:
     async def read(self) -> Live:
         """Everything that a reconcile needs to know. Raises MultipathdError; a list of maps that was cut is garbage."""
         pid = re.match(r"pid ([0-9]+)", await self._client.ask("show daemon"))
-        config = await asyncio.to_thread(read, await self._client.ask("show config local"))
+        config = await asyncio.to_thread(read_blocks, await self._client.ask("show config local"))
         if pid is None or not any(config.sections()):
             raise DaemonGarbage("multipathd's answer to `show daemon` or `show config local` makes no sense")
         topology = await asyncio.to_thread(self._readings.maps.read, await self._client.ask("show maps json"))

@@ -1,10 +1,10 @@
 """The daemon's lists as they were read last: most answers are those of before, and of the others most maps are."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Generic, TypeVar
 
-from apply.multipathd.topology import Seen, Topology, parse, parse_paths, parse_sizes
+from apply.multipathd.map_list import MapList
+from apply.multipathd.topology import Seen, parse_paths, parse_sizes
 
 Read = TypeVar("Read")
 
@@ -30,14 +30,9 @@ class Readings:
     """Those of one daemon. What did not change stays the same object, so what was worked out from it can stay too."""
 
     def __init__(self) -> None:
-        self.maps = Reader(parse, _sharing_maps)
+        self.maps = MapList()
         self.paths = Reader(parse_paths, _sharing_paths)
         self.sizes = Reader(parse_sizes)
-
-
-def _sharing_maps(new: Topology, old: Topology) -> Topology:
-    known = {found.uuid: found for found in old.maps}
-    return replace(new, maps=tuple(known[found.uuid] if known.get(found.uuid) == found else found for found in new.maps))
 
 
 def _sharing_paths(new: dict[str, Seen], old: dict[str, Seen]) -> dict[str, Seen]:

@@ -145,6 +145,11 @@ class Topology:
     complete: bool = True
     issues: tuple[str, ...] = ()
 
+    @cached_property
+    def by_wwid(self) -> dict[str, Map]:
+        """The maps by WWID."""
+        return {found.uuid: found for found in self.maps}
+
 
 QUEUE = "queue_if_no_path"
 NO_VALUE = "##"
@@ -180,7 +185,7 @@ def parse(text: str | bytes) -> Topology:
     issues = () if not text[:start].strip() else (f"{len(text[:start].splitlines())} lines before the JSON were skipped",)
     body = text[start:] if start else text
     try:
-        return _distinct(_decoder.decode(body).maps, issues)
+        return distinct(_decoder.decode(body).maps, issues)
     except (msgspec.MsgspecError, RecursionError):
         return _salvage(body, issues)
 
@@ -193,7 +198,7 @@ def _json_start(text: str) -> int | None:
     return None if found is None else found.end() - 1
 
 
-def _distinct(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
+def distinct(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
     """One map per WWID. While multipathd struggles with a mangled name it lists one map twice: the one with more paths is alive."""
     best: dict[str, Map] = {}
     notes = list(issues)
@@ -264,9 +269,9 @@ def _collect(values: list[tuple[Any, str]], notes: list[str], *, complete: bool)
         else:
             unreadable.add(found[1])
         notes.append(f"map {found[1] if found else 'without a readable WWID'} could not be read")
-    distinct = _distinct(tuple(maps), tuple(notes))
-    lost = unreadable - {found.uuid for found in distinct.maps}
-    return Topology(distinct.maps, frozenset(lost), complete, distinct.issues)
+    once = distinct(tuple(maps), tuple(notes))
+    lost = unreadable - {found.uuid for found in once.maps}
+    return Topology(once.maps, frozenset(lost), complete, once.issues)
 
 
 def _map_of(value: Mapping[str, Any], notes: list[str]) -> Map:
@@ -386,7 +391,7 @@ class Live:
     @cached_property
     def maps(self) -> dict[str, Map]:
         """The maps by WWID."""
-        return {found.uuid: found for found in self.topology.maps}
+        return self.topology.by_wwid
 
     @cached_property
     def names(self) -> dict[str, str]:

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import PurePath
 
+from apply.by_key import ByKey
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES
 from apply.health.classify import PathClass, is_usable, path_classes
@@ -26,6 +27,7 @@ _TOLD_BY_KERNEL = re.compile(r"[23](?:[0-9a-f]{16}|[0-9a-f]{32})")
 """The WWIDs of disks that the kernel itself names: those with an NAA or EUI-64 identifier."""
 MAX_ERRORS = 50
 """Errors of one kind that are listed one by one; a last one counts the rest."""
+_usable = ByKey(is_usable)
 
 
 @dataclass(frozen=True)
@@ -80,8 +82,8 @@ def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
     nobody knows whether the paths went or were hidden: it counts as hidden, for going back harms nobody.
     """
     hint = "journalctl -u multipathd and `multipathd show blacklist` say why; an unknown selector, checker or feature does this, or a rule"
-    errors = []
-    for wwid, name in sorted(wanted.working.items()):
+    errors, usable = [], _usable(live.maps)
+    for wwid, name in sorted((wwid, name) for wwid, name in wanted.working.items() if not usable.get(wwid)):
         there = wwid in live.seen or wwid in wanted.attached or not _TOLD_BY_KERNEL.fullmatch(wwid)
         loss = _loss(live.maps.get(wwid)) if there else ""
         if loss:
@@ -100,15 +102,14 @@ def _lost_names(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
 
 def working_maps(live: Live) -> dict[str, str]:
     """The maps with at least one usable path: WWID to name."""
-    return {wwid: found.name for wwid, found in live.maps.items() if is_usable(found)}
+    usable = _usable(live.maps)
+    return {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 
 def _loss(new: Map | None) -> str:
-    """What a map lost to its configuration. Paths that failed were lost to something else."""
+    """What a map that is not usable lost to its configuration. Paths that failed were lost to something else."""
     if new is None:
         return "lost its device"
-    if is_usable(new):
-        return ""
     classes = path_classes(new)
     if not classes:
         return "lost all its paths"

@@ -12,7 +12,7 @@ text looks at them, who wants to know what is in effect does not.
 """
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import NamedTuple
 
@@ -63,7 +63,7 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
         """What the sections of that name set together; later ones win."""
         return {keyword: value for section in self.sections(name) for keyword, value in section.values().items()}
 
-    def luns(self) -> dict[str, dict[str, str]]:
+    def luns(self) -> Mapping[str, Mapping[str, str]]:
         """WWID to what its section in `multipaths` sets; for the root of a text."""
         result: dict[str, dict[str, str]] = {}
         for section in self.sections("multipaths"):
@@ -88,11 +88,11 @@ def parse(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
 
     The last few are remembered: a host is read back again and again, and what it says rarely changes.
     """
-    plain = _plain(text)
-    return (plain, ()) if plain is not None else _tokenised(text)
+    root = plain(text)
+    return (root, ()) if root is not None else _tokenised(text)
 
 
-def _plain(text: str) -> Statement | None:
+def plain(text: str) -> Statement | None:
     """The tree of a faultless text in the form that programs print, without cutting it into tokens; None for any other."""
     rows = text.split("\n")
     if max(map(len, rows)) > _PLAIN_LENGTH:

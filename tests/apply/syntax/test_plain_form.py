@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.files.main_file import MainFile, read_main_file
-from apply.syntax.reader import _plain, _tokenised, parse
+from apply.syntax.reader import _tokenised, parse, plain
 
 KEYWORDS = ["alias", "multipath", "protocol", "device", "defaults", "}", "#", "!", "é", ""]
 RESTS = ["", " {", " { x", " a", "  a", " a b", " a#b", ' ""', ' "a #{"', ' "a""b"', ' "a', ' "é"', " a\r", ' "\0"', " " + "a" * 1030]
@@ -22,5 +22,5 @@ def test_each_line_in_each_place() -> None:
 @given(st.dictionaries(st.sampled_from(["361", "eui.2", "363"]), st.dictionaries(st.sampled_from(["alias", "prio"]), st.text("a #"))))
 def test_our_own_file_goes_that_way(luns: dict[str, dict[str, str]]) -> None:
     main = MainFile({"prio": "alua"}, {wwid: {**options, "wwid": wwid} for wwid, options in luns.items()})
-    assert (_plain(main.text()), ()) == _tokenised(main.text())
+    assert (plain(main.text()), ()) == _tokenised(main.text())
     assert read_main_file(main.text()) == main
