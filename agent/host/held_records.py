@@ -22,7 +22,10 @@ class HeldRecords:
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
         async with self._one_at_a_time:
-            held, gone = self._held.pop(kind, None), tuple(delete)
+            held, gone = self._held.get(kind), tuple(delete)
+            if held is not None and put.items() <= held.items() and held.keys().isdisjoint(gone):
+                return  # the disk has it so
+            self._held.pop(kind, None)
             await self._records.change(kind, put, gone)
             if held is not None:
                 for name in gone:

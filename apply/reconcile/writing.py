@@ -97,14 +97,15 @@ class Writing:
         await self._ownership.named(attempt.remembered.owned, attempt.names)
         await self._steps.guard(attempt)
         ready = () if findings.overridden else attempt.ready
-        await self._ledger.commit(judged(attempt, findings, self._clock()), self._committed(attempt, files), ready)
+        outcome = judged(attempt, findings, self._clock())
+        await self._ledger.commit(outcome, self._committed(attempt, files), ready)
         await self._steps.keep(files)
         if ready:
             others = await self._ownership.disable(ready)
             await self._steps.reload()
             await self._steps.forget(attempt, ready, others)
-        outcome = judged(attempt, findings, self._clock())
-        await self._ledger.record(outcome, pruned=True)
+            outcome = judged(attempt, findings, self._clock())
+            await self._ledger.record(outcome, pruned=True)
         self._reach("apply.done")
         return outcome
 

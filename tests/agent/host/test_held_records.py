@@ -58,3 +58,14 @@ def test_sections_in_effect(steps: list[Any]) -> None:
                 assert await disk.load("in-effect") == await anew.load("in-effect")
 
     asyncio.run(run())
+
+
+def test_what_the_disk_has_is_not_written_again() -> None:
+    async def run() -> None:
+        held = HeldRecords(disk := Disk())
+        await held.load("k")
+        await held.change("k", {"a": b"1"})
+        disk.fails = "before"
+        await held.change("k", {"a": b"1"}, ["b"])
+
+    asyncio.run(run())
