@@ -35,7 +35,7 @@ BASELINES = "baseline"
 class DeviceFacts(PathFacts, Protocol):
     """What the kernel knows of devices."""
 
-    def map_size(self, sysfs: str, wwid: str) -> int | None: ...
+    def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]: ...
 
     def path_size(self, dev: str) -> int | None: ...
 
@@ -235,13 +235,11 @@ class HealthCollector:
 
         The map's size is read before those of its paths: one that is resized meanwhile looks too small, and never too large.
         """
-        sizes, paths = dict(view.sizes), {}
-        for found in view.topology.maps if view.topology else ():
-            exact = self._devices.map_size(found.sysfs, found.uuid)
-            if exact is not None:
-                sizes[found.uuid] = exact
-                devices = view.seen[found.uuid].hcil if found.uuid in view.seen else ()
-                paths[found.uuid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
+        exact = self._devices.map_sizes({found.uuid: found.sysfs for found in view.topology.maps}) if view.topology else {}
+        sizes, paths = {**view.sizes, **exact}, {}
+        for wwid in exact:
+            devices = view.seen[wwid].hcil if wwid in view.seen else ()
+            paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
         self._subsystems = self._nvme()
         self._visible = visible_luns(view.seen, view.model.luns, view.facts)
         sessions = self._devices.sessions()

@@ -1,7 +1,7 @@
 """One map as this node sees it now: its paths by identity, with the classes that they are shown with."""
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from typing import NamedTuple
 
@@ -11,6 +11,7 @@ from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import Map, Path, Seen, Topology
 from store.codes.entry import MaybeCode
 from store.codes.maps import PATH_SUSPECT
+from store.document import differing
 
 PathKey = tuple[str, str]
 """WWID and identity."""
@@ -50,32 +51,38 @@ class MapView:
         return sum(1 for view in self.paths if view.cls in classes)
 
 
-class Sighting(NamedTuple):
-    """A map as it was seen at one poll, with all that it was worked out from: while that is the same, so is the map.
+class Sources(NamedTuple):
+    """All that the maps of a poll were worked out from, by WWID; `tokens` stand for what the kernel tells, by device."""
 
-    `tokens` stand for what the kernel tells of its paths' `devs`, `known` are the identities that were expected.
-    """
-
-    map: Map
-    hcil: Mapping[str, str]
-    known: Collection[str]
-    devs: Collection[str]
-    tokens: Collection[object]
-    view: MapView
-    paths: Mapping[PathKey, PathMemory]
+    maps: Mapping[str, Map]
+    seen: Mapping[str, Seen]
+    known: Mapping[str, Collection[str]]
+    tokens: Mapping[str, object]
 
 
 @dataclass(frozen=True)
 class Observed:
-    """The maps of one poll by WWID, with the memory for the next: path classes, since when maps are suspended, what may stay as it is."""
+    """The maps of one poll by WWID, with the memory for the next: path classes, and since when maps are suspended.
+
+    `steady` are the maps that time alone does not change, each with the devices whose tokens count for it.
+    """
 
     maps: Mapping[str, MapView]
     paths: Mapping[PathKey, PathMemory]
     suspended: Mapping[str, float]
-    sightings: Mapping[str, Sighting]
+    steady: Mapping[str, Collection[str]]
+    sources: Sources
+
+    def outdated(self, now: Sources) -> set[str]:
+        """The WWIDs of which this may not hold any more."""
+        old = self.sources
+        moved = differing(old.tokens, now.tokens)
+        touched = (wwid for wwid, devs in self.steady.items() if not moved.isdisjoint(devs)) if moved else ()
+        restless = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
+        return differing(old.maps, now.maps).union(differing(old.seen, now.seen), differing(old.known, now.known), touched, restless)
 
 
-_NOWHERE: Mapping[str, str] = {}
+NOT_OBSERVED = Observed({}, {}, {}, {}, Sources({}, {}, {}, {}))
 
 
 def observe_maps(
@@ -86,47 +93,46 @@ def observe_maps(
     suspended: Mapping[str, float],
     now: float,
     known: Mapping[str, Collection[str]] | None = None,
-    before: Mapping[str, Sighting] | None = None,
+    before: Observed = NOT_OBSERVED,
 ) -> Observed:
     """Name and classify every path. `paths`, `suspended` and `before` are the memory of the last poll, `now` is in monotonic seconds.
 
     `known` are the identities that are expected, by WWID.
     """
-    expected, former, devices = known or {}, before or {}, facts.tokens()
-    names: dict[str, set[str]] | None = None
-    maps: dict[str, MapView] = {}
-    memory: dict[PathKey, PathMemory] = {}
+    sources = Sources(topology.by_wwid, dict(seen), dict(known or {}), dict(facts.tokens()))
+    outdated = before.outdated(sources)
+    if not outdated:
+        return replace(before, sources=sources)
+    maps, memory, steady = dict(before.maps), dict(before.paths), dict(before.steady)
+    for wwid in outdated & maps.keys():
+        steady.pop(wwid, None)
+        for path in maps.pop(wwid).paths:
+            memory.pop((wwid, path.id), None)
     since: dict[str, float] = {}
-    sightings: dict[str, Sighting] = {}
-    for found in topology.maps:
-        wwid = found.uuid
-        hcil = seen[wwid].hcil if wwid in seen else _NOWHERE
-        old, awaited = former.get(wwid), expected.get(wwid, ())
-        devs = old.devs if old is not None and old.map is found else [path.dev for group in found.path_groups for path in group.paths]
-        tokens = [*map(devices.get, devs)]
-        if None in tokens:  # whether such a path is gone depends on the map's device
-            tokens.append(devices.get(found.sysfs))
-        if old is not None and old.map is found and old.hcil is hcil and old.known == awaited and old.tokens == tokens:
-            maps[wwid], sightings[wwid] = old.view, old
-            memory.update(old.paths)
-            continue
+    for wwid, names in _names(sorted(outdated & sources.maps.keys()), paths, sources.known).items():
+        found = sources.maps[wwid]
         if found.dm_st == "suspend":
             since[wwid] = suspended.get(wwid, now)
-        names = _names(paths, expected) if names is None else names
-        stuck = wwid in since and now - since[wwid] >= SUSPENDED_SECONDS
-        views, of_paths = _paths(found, list(found.paths()), facts, hcil, names.get(wwid, ()), paths, now)
+        views, of_paths = _paths(found, list(found.paths()), facts, seen[wwid].hcil if wwid in seen else {}, names, paths, now)
         memory.update(of_paths)
-        maps[wwid] = view = MapView(found, views, stuck)
+        maps[wwid] = MapView(found, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
         if wwid not in since and all(each.transient_since is None for each in of_paths.values()):
-            sightings[wwid] = Sighting(found, hcil, awaited, devs, tokens, view, of_paths)
-    return Observed(maps, memory, since, sightings)
+            steady[wwid] = _devices(found, sources.tokens)
+    return Observed(maps, memory, since, steady, sources)
 
 
-def _names(paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
-    """The identities that each map's paths have had, or should have."""
-    names = {wwid: set(each) for wwid, each in expected.items()}
+def _devices(found: Map, there: Collection[str]) -> tuple[str, ...]:
+    """Those of its paths; and its own if one of them is not there, for whether that is gone depends on it."""
+    devs = tuple(path.dev for group in found.path_groups for path in group.paths)
+    return devs if all(dev in there for dev in devs) else (*devs, found.sysfs)
+
+
+def _names(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
+    """The identities that the paths of these maps have had, or should have."""
+    names = {wwid: set(expected.get(wwid, ())) for wwid in wwids}
     for wwid, name in paths:
-        names.setdefault(wwid, set()).add(name)
+        if wwid in names:
+            names[wwid].add(name)
     return names
 
 

@@ -21,7 +21,7 @@ _FABRIC = re.compile(r"/(?:rport-|session|port-)")
 
 def visible_luns(seen: Mapping[str, Seen], configured: Collection[str], facts: PathFacts) -> list[VisibleLun]:
     """All of them, by WWID."""
-    return [_visible(found, facts) for wwid, found in sorted(seen.items()) if wwid not in configured]
+    return [_visible(seen[wwid], facts) for wwid in sorted(seen.keys() - configured)]
 
 
 def more_cells(luns: Sequence[VisibleLun], wall: float) -> list[Cell]:

@@ -65,8 +65,8 @@ class NoFacts:
     def tokens(self) -> Mapping[str, object]:
         return {}
 
-    def map_size(self, sysfs: str, wwid: str) -> int | None:
-        return None
+    def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
+        return {}
 
     def path_size(self, dev: str) -> int | None:
         return None

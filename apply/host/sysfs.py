@@ -9,7 +9,7 @@ is never used twice, tells one device of a name from the next one.
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -44,10 +44,18 @@ class Sysfs:
         self._places: dict[str, Path] = {}
         """Where each device is found; made once, for it is asked for at every poll."""
         self._known: dict[str, _Device] = {}
+        self._maps: set[tuple[str, str, int]] = set()
+        """WWID, device and inode of the maps whose sizes were read last: the kernel never changes a uuid that is set."""
 
-    def map_size(self, sysfs: str, wwid: str) -> int | None:
-        """The map's exact size in bytes."""
-        return self.path_size(sysfs) if self._is_map(sysfs, wwid) else None
+    def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
+        """The exact sizes in bytes of these maps (WWID to `dm-N`), as far as the kernel has them before and after they were read."""
+        before = self._inodes()
+        there = [(wwid, dev, before[dev]) for wwid, dev in maps.items() if dev in before]
+        right = [(wwid, dev, inode) for wwid, dev, inode in there if (wwid, dev, inode) in self._maps or self._is_map(dev, wwid)]
+        sizes = {wwid: self.path_size(dev) for wwid, dev, _ in right}
+        after = self._inodes() if right else {}
+        self._maps = {(wwid, dev, inode) for wwid, dev, inode in right if after.get(dev) == inode}
+        return {wwid: size for wwid, _, _ in self._maps if (size := sizes[wwid]) is not None}
 
     def path_size(self, dev: str) -> int | None:
         """The exact size in bytes of what is there under this name now."""

@@ -6,16 +6,19 @@ A map's cell is unknown whenever the daemon could not be asked or its answer los
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from math import inf
+from typing import NamedTuple, TypeVar
+
+import msgspec
 
 from apply.health.classify import PathMemory, is_at_rest
 from apply.health.expected import Baseline, agree, expire, forget, observe, prefer, rest
-from apply.health.holddown import Shown, as_shown, show
+from apply.health.holddown import FLAP_SECONDS, Shown, as_shown, show
 from apply.health.maps.absent import absent_cell, unknown_cell
 from apply.health.maps.disk import Disk, look
 from apply.health.maps.present import present_cell
 from apply.health.maps.view import HostView
-from apply.health.observation import MapView, PathKey, Sighting, observe_maps
+from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
 from store.health.cells import Cell
 from store.limits import limit
@@ -24,6 +27,7 @@ MAX_MAPS = limit("luns_per_node")
 _ABSENT_DAEMON = frozenset({DAEMON_DOWN, NOT_INSTALLED})
 _NO_SIZES: Mapping[str, int] = {}
 _NOTHING_LEARNED = Baseline()
+_Value = TypeVar("_Value")
 
 
 class Told(NamedTuple):
@@ -33,6 +37,20 @@ class Told(NamedTuple):
     baseline: Baseline
     disk: Disk | None
     others: tuple[object, ...]
+    cell: Cell
+
+
+class Rest(NamedTuple):
+    """A poll at `wall` changed nothing of a map, and showed `cell`. Nor does a later one with the same `grounds`, until something is due.
+
+    `waiting` (unix seconds) says since when a path waits to be learned, `changed` (monotonic) when the oldest change was that counts
+    towards flapping; each is infinite if there is none.
+    """
+
+    grounds: tuple[object, ...]
+    wall: float
+    waiting: float
+    changed: float
     cell: Cell
 
 
@@ -47,11 +65,12 @@ class Memory:
     suspended: Mapping[str, float] = field(default_factory=dict)
     shown: Mapping[str, Shown] = field(default_factory=dict)
     disks: Mapping[str, Disk] = field(default_factory=dict)
-    sightings: Mapping[str, Sighting] = field(default_factory=dict)
+    observed: Observed = NOT_OBSERVED
     told: Mapping[str, Told] = field(default_factory=dict)
     busy_since: float | None = None
     rules: object = None
-    """What of the configuration holds for all maps, as it was for `told`."""
+    """What holds for all maps, as it was for `told` and `resting`."""
+    resting: Mapping[str, Rest] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -70,25 +89,15 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
         return _nothing_known(view, memory, baselines)
     known = {wwid: baseline.identities for wwid, baseline in baselines.items()}
     busy_since = _busy_since(view, memory.busy_since)
-    seen = observe_maps(view.topology, view.seen, view.facts, memory.paths, memory.suspended, view.now, known, memory.sightings)
+    seen = observe_maps(view.topology, view.seen, view.facts, memory.paths, memory.suspended, view.now, known, memory.observed)
     present = sorted(seen.maps)[:MAX_MAPS]
-    learned = _learn(view, {wwid: seen.maps[wwid] for wwid in present}, baselines)
-    disks = {
-        wwid: look(view.seen[wwid], view.path_sizes.get(wwid, _NO_SIZES), view.sizes.get(wwid), memory.disks.get(wwid))
-        for wwid in present
-        if wwid in view.seen
-    }
-    cells: list[Cell] = []
-    shown: dict[str, Shown] = {}
-    told: dict[str, Told] = {}
-    rules = (view.model.settings, view.model.storages)
-    told_before = memory.told if memory.rules == rules else {}
-    for wwid in present:
-        told[wwid] = _told(view, seen.maps[wwid], learned.get(wwid, _NOTHING_LEARNED), disks.get(wwid), told_before.get(wwid))
-        cell = told[wwid].cell
-        shown[wwid] = _held(memory.shown.get(wwid), cell, view.now)
-        cells.append(as_shown(cell, shown[wwid], view.wall))
-    for wwid in sorted((view.expected_here() | view.topology.unreadable) - seen.maps.keys()):
+    learned = {wwid: expire(known, view.wall) if known.accepted else known for wwid, known in baselines.items()}
+    if not view.learning:
+        learned = {wwid: rest(known) for wwid, known in learned.items()}
+    cells, after = _present(view, seen.maps, present, learned, memory)
+    shown = dict(after.shown)
+    absent = view.expected_here(view.expected.keys() - seen.maps.keys()) | view.topology.unreadable.difference(seen.maps)
+    for wwid in sorted(absent):
         cell = absent_cell(view, view.topology, wwid, learned.get(wwid, Baseline()), memory.shown.get(wwid), busy_since)
         shown[wwid] = _held(memory.shown.get(wwid), cell, view.now)
         cells.append(as_shown(cell, shown[wwid], view.wall))
@@ -97,38 +106,67 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
             shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,), view.now)
             cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid]))
     cells.sort(key=lambda cell: cell.id)
-    return Derived(
-        cells,
-        Memory(seen.paths, seen.suspended, shown, disks, seen.sightings, told, busy_since, rules),
-        learned,
-        len(seen.maps) - len(present),
-    )
+    after = replace(after, paths=seen.paths, suspended=seen.suspended, shown=shown, observed=seen, busy_since=busy_since)
+    return Derived(cells, after, learned, len(seen.maps) - len(present))
+
+
+def _present(
+    view: HostView, maps: Mapping[str, MapView], wwids: list[str], learned: dict[str, Baseline], memory: Memory
+) -> tuple[list[Cell], Memory]:
+    """The cells of these maps, and the memory of them alone. What is learned goes into `learned`."""
+    rules = (view.model.settings, view.model.storages, view.sessions, view.learning)
+    if memory.rules != rules:
+        memory = replace(memory, told={}, resting={})
+    there, wall, window = set(wwids), view.wall, view.model.settings.learn_window_seconds
+    shown, disks = _only(memory.shown, there), _only(memory.disks, there)
+    told, resting = _only(memory.told, there), _only(memory.resting, there)
+    columns: list[Mapping[str, object]] = [maps, learned, shown, disks, *view.by_lun()]
+    cells = []
+    for wwid, grounds in zip(wwids, zip(*(map(column.get, wwids) for column in columns), strict=True), strict=True):
+        old = resting.get(wwid)
+        if old and old.grounds == grounds and old.wall <= wall and wall - old.waiting < window and view.now - old.changed < FLAP_SECONDS:
+            cells.append(msgspec.structs.replace(old.cell, observed_at=wall))
+            continue
+        baseline = before = learned.get(wwid, _NOTHING_LEARNED)
+        if view.learning and (lun := view.model.luns.get(wwid)) is not None and lun.enabled:
+            baseline = learned[wwid] = _learn(view, maps[wwid], before)
+        if wwid in view.seen:
+            disks[wwid] = look(view.seen[wwid], view.path_sizes.get(wwid, _NO_SIZES), view.sizes.get(wwid), disks.get(wwid))
+        else:
+            disks.pop(wwid, None)
+        told[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), told.get(wwid))
+        shown[wwid] = _held(shown.get(wwid), told[wwid].cell, view.now)
+        cells.append(as_shown(told[wwid].cell, shown[wwid], wall))
+        same = baseline is before and shown[wwid] is memory.shown.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
+        if same and not baseline.absent:  # whose hours are counted
+            waiting, changed = min(baseline.candidates.values(), default=inf), min(shown[wwid].changes, default=inf)
+            resting[wwid] = Rest(grounds, wall, waiting, changed, cells[-1])
+        else:
+            resting.pop(wwid, None)
+    return cells, Memory(shown=shown, disks=disks, told=told, rules=rules, resting=resting)
+
+
+def _only(values: Mapping[str, _Value], wwids: set[str]) -> dict[str, _Value]:
+    return dict(values) if wwids.issuperset(values) else {wwid: value for wwid, value in values.items() if wwid in wwids}
 
 
 def _nothing_known(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) -> Derived:
     """Every map that was known or is expected reads unknown; path memory is kept, for the daemon may be back in a moment."""
     code = view.failure or DAEMON_DOWN
-    known = view.expected_here() | (memory.shown.keys() or _learned_here(view, baselines))
+    known = view.expected_here(view.expected) | (memory.shown.keys() or _learned_here(view, baselines))
     shown = {wwid: show(memory.shown.get(wwid), "unknown", (code,), view.now) for wwid in sorted(known)}
     since = None if code in _ABSENT_DAEMON else memory.busy_since  # one that is started anew has its time anew
     cells = [unknown_cell(view, wwid, code, found) for wwid, found in shown.items()]
     return Derived(cells, replace(memory, shown=shown, busy_since=since), baselines)
 
 
-def _learn(view: HostView, maps: Mapping[str, MapView], baselines: Mapping[str, Baseline]) -> dict[str, Baseline]:
-    """The baselines after this poll; only allow-listed LUNs are learned."""
-    result = {wwid: expire(known, view.wall) for wwid, known in baselines.items()}
-    if not view.learning:
-        return {wwid: rest(known) for wwid, known in result.items()}
+def _learn(view: HostView, found: MapView, before: Baseline) -> Baseline:
+    """The baseline of an allow-listed LUN after this poll."""
     settings = view.model.settings
-    for wwid, found in maps.items():
-        lun = view.model.luns.get(wwid)
-        if lun is not None and lun.enabled:
-            learned = observe(result.get(wwid, _NOTHING_LEARNED), found.usable, view.wall, settings.learn_window_seconds)
-            if settings.forget_after_days or learned.absent:
-                learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
-            result[wwid] = agree(prefer(learned, found.best_priority), view.peer_sizes.get(wwid, ()))
-    return result
+    learned = observe(before, found.usable, view.wall, settings.learn_window_seconds)
+    if settings.forget_after_days or learned.absent:
+        learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
+    return agree(prefer(learned, found.best_priority), view.peer_sizes.get(found.map.uuid, ()))
 
 
 def _learned_here(view: HostView, baselines: Mapping[str, Baseline]) -> set[str]:
@@ -146,7 +184,6 @@ def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None,
         view.sizes.get(wwid),
         view.peer_sizes.get(wwid),
         view.peer_priorities.get(wwid),
-        view.sessions,
         view.does_otherwise(wwid),
     )
     if before is not None and before.found is found and before.baseline is baseline and before.disk is disk and before.others == others:

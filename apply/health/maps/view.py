@@ -1,6 +1,6 @@
 """What is known of this host at one poll: the cells of its maps are made from it. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
 from apply.config.expected_nodes import ExpectedNodes
@@ -45,10 +45,15 @@ class HostView:
     doing: str = ""
     answered: float = 0.0
 
-    def expected_here(self) -> set[str]:
-        """The LUNs that this node should carry."""
-        enabled = {wwid for wwid, lun in self.model.luns.items() if lun.enabled}
-        return {wwid for wwid, expected in self.expected.items() if self.node in expected.nodes} & enabled
+    def expected_here(self, among: Iterable[str]) -> set[str]:
+        """Those of these LUNs of `expected` that this node should carry."""
+        luns = self.model.luns
+        return {wwid for wwid in among if self.node in self.expected[wwid].nodes and wwid in luns and luns[wwid].enabled}
+
+    def by_lun(self) -> list[Mapping[str, object]]:
+        """All that is known here of single LUNs beside their maps, and that the cell of a map may go by."""
+        differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
+        return [self.model.luns, self.seen, self.sizes, self.path_sizes, self.peer_sizes, self.peer_priorities, differing]
 
     def may_carry(self, lun: Lun) -> bool:
         """Whether a LUN may have a map on this node."""

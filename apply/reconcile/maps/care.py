@@ -10,9 +10,10 @@ from collections.abc import Collection, Iterable, Mapping
 
 import msgspec
 
+from apply.by_key import ByKey
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES
-from apply.health.observation import MapView, Sighting, observe_maps
+from apply.health.observation import NOT_OBSERVED, MapView, observe_maps
 from apply.health.outcome import ApplyError
 from apply.host.path_facts import PathFacts
 from apply.multipathd.control import Daemon
@@ -21,6 +22,7 @@ from apply.reconcile.attempt import Attempt
 from apply.reconcile.maps.differences import differences, left_queueing, waits_for_a_path
 from apply.reconcile.maps.tables import Act, Owed, act, after_load, after_reconfigure, before_reconfigure, is_whole
 from store.codes.maps import MAP_DIFFERS
+from store.document import differing
 from store.errors import PathmeshError
 from store.records import Records
 
@@ -45,7 +47,8 @@ class MapCare:
         self._daemon = daemon
         self._records = records
         self._facts = facts
-        self._sightings: Mapping[str, Sighting] = {}
+        self._observed = NOT_OBSERVED
+        self._in_order = ByKey(_is_in_order)
         self._owed: dict[str, Owed] | None = None
         self._before: Mapping[str, MapView] | None = None
         """The maps as they were before the daemon was told, until they were looked at again."""
@@ -64,7 +67,9 @@ class MapCare:
         owed = await self._load()
         views = await self._views(attempt.before)
         self._before = self._before or views
-        await self._keep(before_reconfigure(owed, views, _regrouped(attempt, (wwid for wwid, view in views.items() if not is_whole(view)))))
+        in_order = self._in_order(views)
+        others = {wwid: views[wwid] for wwid in attempt.before.maps if not in_order[wwid]}
+        await self._keep(before_reconfigure(owed, others, _regrouped(attempt, others)))
 
     async def attend(self, attempt: Attempt) -> tuple[list[ApplyError], frozenset[str]]:
         """Do what is due, and say in what maps of the configuration still differ from it: notes, and their WWIDs.
@@ -91,14 +96,15 @@ class MapCare:
     async def _compare(self, attempt: Attempt, live: Live) -> None:
         """What the `reconfigure` made of the maps."""
         owed, before, views = await self._load(), self._before or {}, await self._views(live)
-        renamed = {wwid for wwid, view in before.items() if wwid in attempt.names and live.names.get(wwid, view.map.name) != view.map.name}
+        both = differing(before, views) & before.keys() & views.keys()
+        renamed = {wwid for wwid in both if wwid in attempt.names and live.names[wwid] != before[wwid].map.name}
         if renamed and (await self._daemon.version() or (0, 0, 0)) >= FOLLOWS_AT_ONCE:
             renamed.clear()
-        changed = {}
-        for wwid, view in views.items():
-            if wwid not in owed and wwid not in renamed and is_whole(view) and not left_queueing(view.map):
+        changed, in_order = {}, self._in_order(views)
+        for wwid in live.maps:
+            if in_order[wwid] and wwid not in owed and wwid not in renamed:
                 continue
-            known = owed.get(wwid, Owed())
+            view, known = views[wwid], owed.get(wwid, Owed())
             told = before or (known.before is not None and known.left is None)  # else somebody asked for an apply, which wrote nothing
             one = after_reconfigure(known, before.get(wwid), view) if told else known
             if wwid in renamed:
@@ -140,9 +146,8 @@ class MapCare:
 
     async def _views(self, live: Live) -> Mapping[str, MapView]:
         known = {wwid: one.before.paths for wwid, one in (self._owed or {}).items() if one.before is not None}
-        observed = await asyncio.to_thread(observe_maps, live.topology, live.seen, self._facts, {}, {}, 0.0, known, self._sightings)
-        self._sightings = observed.sightings
-        return observed.maps
+        self._observed = await asyncio.to_thread(observe_maps, live.topology, live.seen, self._facts, {}, {}, 0.0, known, self._observed)
+        return self._observed.maps
 
     async def _load(self) -> dict[str, Owed]:
         if self._owed is None:
@@ -158,6 +163,10 @@ class MapCare:
         put = {wwid: msgspec.msgpack.encode(one) for wwid, one in moved.items() if one != Owed()}
         await self._records.change(KIND, put, moved.keys() - put.keys())
         self._owed = {wwid: one for wwid, one in {**owed, **moved}.items() if one != Owed()}
+
+
+def _is_in_order(view: MapView) -> bool:
+    return is_whole(view) and not left_queueing(view.map)
 
 
 def _regrouped(attempt: Attempt, wwids: Iterable[str]) -> Collection[str]:

@@ -435,8 +435,8 @@ async def test_the_kernel_is_looked_at_beside_the_loop() -> None:
 
 async def test_exact_sizes_win() -> None:
     class Kernel(NoFacts):
-        def map_size(self, sysfs: str, wwid: str) -> int | None:
-            return 67_108_864 + 512 if (sysfs, wwid) == ("dm-0", W) else None
+        def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
+            return {W: 67_108_864 + 512} if maps[W] == "dm-0" else {}
 
     node = Node()
     node.devices = Kernel()

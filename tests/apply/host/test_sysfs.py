@@ -40,13 +40,35 @@ def root(tmp_path: Path) -> Path:
 
 def test_a_size_is_believed_only_for_the_right_map(root: Path) -> None:
     sysfs = Sysfs(root)
-    assert sysfs.map_size("dm-0", "361") == 64 << 20
     assert sysfs.path_size("dm-0") == 64 << 20 and sysfs.path_size("sdz") is None
-    assert sysfs.map_size("dm-0", "362") is None
-    assert sysfs.map_size("dm-1", "361") is None
-    assert sysfs.map_size("dm-9", "361") is None
-    assert sysfs.map_size("../dm-0", "361") is None
-    assert sysfs.map_size("undef", "361") is None
+    for wwid, dev in [("362", "dm-0"), ("361", "dm-1"), ("361", "dm-9"), ("361", "../dm-0"), ("361", "undef")]:
+        assert sysfs.map_sizes({"361": "dm-0"}) == {"361": 64 << 20}
+        assert sysfs.map_sizes({wwid: dev}) == {} and not sysfs._maps
+
+
+@pytest.mark.parametrize("meanwhile", [False, True])
+def test_a_size_is_read_anew_and_never_of_the_next_device_of_that_name(root: Path, meanwhile: bool) -> None:
+    def replace() -> None:
+        (root / "block/dm-0").rename(root / "gone")
+        write(root, "block/dm-0/dm/uuid", "LVM-abc")
+        write(root, "block/dm-0/size", "8")
+
+    class Racing(Sysfs):
+        races = False
+
+        def path_size(self, dev: str) -> int | None:
+            if self.races:
+                replace()
+            return super().path_size(dev)
+
+    sysfs = Racing(root)
+    for sectors in (1, 2):
+        write(root, "block/dm-0/size", str(sectors))
+        assert sysfs.map_sizes({"361": "dm-0"}) == {"361": 512 * sectors}
+    sysfs.races = meanwhile
+    if not meanwhile:
+        replace()
+    assert sysfs.map_sizes({"361": "dm-0"}) == {}
 
 
 def test_a_path_is_gone_when_the_kernel_has_the_map_and_not_the_path(root: Path) -> None:

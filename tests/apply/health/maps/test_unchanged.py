@@ -12,6 +12,7 @@ from apply.config.model import Lun, Storage
 from apply.health.expected import Baseline
 from apply.health.maps.derive import Memory, derive
 from apply.health.maps.view import same_for_health
+from apply.health.observation import NOT_OBSERVED
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import Path, parse_paths
@@ -46,13 +47,14 @@ MAPS = [
     [a_map(fc("sda"), fc("sdb", chk_st="i/o pending"))],
     [a_map(fc("sda"), fc("sdb"), dm_st="suspend"), a_map(fc("sdc"), wwid="36other")],
     [a_map(session("sda"), session("sdb"))],
+    [a_map(fc("sda"))],
     None,
 ]
 LISTS = [
     parse_paths(f"{W}|0:0:0:1|sda|{size}|a|{serial}|V,P\n{W}|1:0:0:1|sdb|64G|a|S1|V,P\n")
     for size, serial in (("64G", "S1"), ("128G", "S1"), ("64G", "S2"))
 ]
-MODELS = [model(), model(min_paths=1), model(learn_window_seconds=60)]
+MODELS = [model(), model(min_paths=1), model(learn_window_seconds=60), model(forget_after_days=1)]
 MODELS += [model(Lun(W, expected_paths=4)), model(Lun(W, enabled=False)), model(Lun(W, comment="c", options={"prio": "alua"}))]
 MODELS += [
     dataclasses.replace(
@@ -60,38 +62,63 @@ MODELS += [
         storages={"s": Storage("s", "iscsi", wwids=frozenset({W}), options={"multipath": "1", "target": IQN, "portals": "10.0.0.7:3260"})},
     )
 ]
-POLLS = st.fixed_dictionaries(
-    {"seconds": st.sampled_from([1.0, 10.0, 31.0])},
-    optional={
-        "maps": st.sampled_from(MAPS),
-        "facts": st.sampled_from([Kernel(1), Kernel(2)]),
-        "seen": st.sampled_from(LISTS),
-        "model": st.sampled_from(MODELS),
-        "sizes": st.sampled_from([{W: 64 << 30}, {W: 128 << 30}]),
-        "peer_sizes": st.sampled_from([{W: (2, 2)}, {W: (4, 4)}]),
-        "peer_priorities": st.sampled_from([{W: 50}]),
-        "sessions": st.sampled_from([frozenset({(IQN, "10.0.0.2:3260")})]),
-        "learning": st.booleans(),
-        "outcome": st.sampled_from([ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W])]),
-    },
-)
+CHANGES: dict[str, list[Any]] = {
+    "maps": MAPS,
+    "facts": [Kernel(1), Kernel(2)],
+    "seen": [*LISTS, {}],
+    "model": MODELS,
+    "sizes": [{W: 64 << 30}, {W: 128 << 30}],
+    "path_sizes": [{W: {"sda": 32 << 30}}],
+    "peer_sizes": [{W: (2, 2)}, {W: (4, 4)}],
+    "peer_priorities": [{W: 500}],
+    "sessions": [frozenset({(IQN, "10.0.0.7:3260")})],
+    "learning": [False, True],
+    "outcome": [ApplyOutcome(ApplyState.IN_SYNC, "d", differing=frozenset(found)) for found in ([], [W])],
+    "seconds": [1.0, 10.0, 31.0, 4000.0],
+    "set_back": [100.0],
+}
+POLLS = st.fixed_dictionaries({}, optional={name: st.sampled_from(values) for name, values in CHANGES.items()})
+REST: list[dict[str, Any]] = [{}] * 3
 
 
-@given(st.lists(POLLS, max_size=8))
-def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[dict[str, Any]]) -> None:
+def compare(polls: list[dict[str, Any]]) -> Memory:
     """What a poll does not name is as it was at the one before."""
     memory, now = Memory(), 0.0
-    present: dict[str, Any] = {"maps": MAPS[1], "facts": Kernel(1), "model": MODELS[0]}
+    present: dict[str, Any] = {"maps": MAPS[1], "facts": Kernel(1), "model": MODELS[0], "seen": LISTS[0], "seconds": 1.0, "set_back": 0.0}
     known: Mapping[str, Baseline] = {}
     for each in polls:
-        now += each["seconds"]
         present |= each
-        seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds")})
+        now += present["seconds"]
+        seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
+        seen = dataclasses.replace(seen, wall=seen.wall - present["set_back"])
         found = derive(seen, memory, known)
-        anew = derive(seen, dataclasses.replace(memory, sightings={}, told={}), known)
+        anew = derive(seen, dataclasses.replace(memory, observed=NOT_OBSERVED, told={}, resting={}), known)
         assert found.cells == anew.cells and found.baselines == anew.baselines
-        assert (found.memory.paths, found.memory.shown) == (anew.memory.paths, anew.memory.shown)
         memory, known = found.memory, found.baselines
+        assert (memory.paths, memory.shown, memory.disks) == (anew.memory.paths, anew.memory.shown, anew.memory.disks)
+        if seen.topology is not None:
+            assert memory.observed == anew.memory.observed
+            assert {*memory.resting, *memory.told, *memory.disks} == seen.topology.by_wwid.keys()
+    return memory
+
+
+@given(st.lists(st.tuples(POLLS, st.integers(1, 4)), max_size=8))
+def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict[str, Any], int]]) -> None:
+    compare([each for each, times in polls for _ in range(times)])
+
+
+def test_each_single_change_reaches_a_map_at_rest() -> None:
+    assert W in compare(REST).resting
+    pasts: list[list[dict[str, Any]]] = [
+        [],
+        [{"model": MODELS[2]}],  # paths wait to be learned
+        [{"model": MODELS[3]}, {"maps": MAPS[7]}, {"seconds": 700.0}, {"seconds": 1.0}],  # one waits to be forgotten
+        [{"model": MODELS[-1], "maps": MAPS[6]}],
+        [{"maps": MAPS[n]} for n in (1, 3, 1, 3, 1)],  # it flaps
+    ]
+    for past, (name, values) in itertools.product(pasts, CHANGES.items()):
+        for value in values:
+            compare([*past, *REST, {name: value}, {}])
 
 
 def test_what_did_not_change_is_the_same_object() -> None:
@@ -112,7 +139,7 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive(seen, dataclasses.replace(before.memory, told={}), before.baselines).cells
+        anew = derive(seen, dataclasses.replace(before.memory, told={}, resting={}), before.baselines).cells
         assert derive(seen, before.memory, before.baselines).cells == anew
         assert anew == before.cells or not same_for_health(one, other)
 
