@@ -14,6 +14,8 @@ from store.health.streams import encode_stream_in_turns
 EVERY_SECONDS = 1.0
 RAREST_SECONDS = 16.0
 """While health keeps changing, each rest is twice the one before, up to this."""
+BYTES_A_SECOND = 64 * 1024
+"""A row is written whole, for one changed cell too: after large ones the rest is longer, up to the same."""
 
 log = structlog.get_logger("health-keeper")
 
@@ -41,14 +43,15 @@ class HealthKeeper:
             while True:
                 await self._wake.wait()
                 self._wake.clear()
-                await self._write()
+                rest = min(max(rest, await self._write() // BYTES_A_SECOND), RAREST_SECONDS)
                 await asyncio.sleep(rest)
                 rest = min(2 * rest, RAREST_SECONDS) if self._wake.is_set() else EVERY_SECONDS
         finally:
             if self._dirty:
                 await self._write()
 
-    async def _write(self) -> None:
+    async def _write(self) -> int:
+        """Returns how many bytes the rows have."""
         dirty, self._dirty = self._dirty, set()
         streams = self._engine.exchange.streams
         rows = dict.fromkeys(dirty & streams.keys(), b"")
@@ -64,3 +67,4 @@ class HealthKeeper:
         except PathmeshError as fault:
             self._dirty |= dirty
             log.warning("health not written", why=fault.message)
+        return sum(map(len, rows.values()))

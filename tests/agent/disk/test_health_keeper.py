@@ -123,3 +123,20 @@ async def test_health_that_keeps_changing_is_written_ever_less_often(memory_clus
     with pytest.raises(asyncio.CancelledError):
         await keeper.run()
     assert rests == [1, 2, 4, 8, 16, 16, 1]
+
+
+@pytest.mark.parametrize(("size", "seconds"), [(100, 1), (200_000, 3), (2_000_000, 16)])
+async def test_the_rest_is_longer_after_a_large_row(monkeypatch: pytest.MonkeyPatch, size: int, seconds: int) -> None:
+    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": [bytes(size)]}))
+    keeper = HealthKeeper(Disk(), engine)  # type: ignore[arg-type]
+
+    async def rest(length: float) -> None:
+        if length:
+            assert length == seconds
+            raise asyncio.CancelledError
+
+    monkeypatch.setattr(health_keeper, "asyncio", SimpleNamespace(sleep=rest))
+    monkeypatch.setattr(health_keeper, "encode_stream_in_turns", iter)
+    keeper.news(Publish(health=frozenset({"n2"})))
+    with pytest.raises(asyncio.CancelledError):
+        await keeper.run()
