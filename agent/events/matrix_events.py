@@ -7,6 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from agent.events.gist import same_gist
 from agent.events.path_events import PathEvent, path_events
 from agent.events.unrest import Key, Moved, Unrest
 from agent.picture.picture import Picture
@@ -168,7 +169,11 @@ def _unheard(cell: ShownCell | None) -> bool:
 
 def _swept(was: ShownCell | None, now: ShownCell | None) -> bool:
     """Whether nothing but the word of its node counts otherwise: then all its cells move, and one event tells it."""
-    return was is not None and now is not None and was.cell == now.cell and (_unheard(was) or _unheard(now))
+    if was is None or now is None:
+        return False
+    if _unheard(was):
+        return was.cell == now.cell
+    return _unheard(now) and (was.cell == now.cell or same_gist(was.cell, now.cell))  # nobody looked at a change within the gist
 
 
 def _why(cell: ShownCell | None) -> str:

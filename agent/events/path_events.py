@@ -7,6 +7,7 @@ known again.
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
+from agent.events.gist import Gist
 from apply.cells.multipath_map import MapDetail
 from store.errors import listed
 from store.health.cells import CellView
@@ -28,7 +29,7 @@ def path_events(was: CellView | None, now: CellView | None) -> Iterator[PathEven
     """What to tell of a map on one node; nothing for what the first cell says, for then nothing has moved."""
     if was is None or now is None or was is now or CellState.UNKNOWN in (was.state, now.state):
         return
-    old, new = was.read(MapDetail), now.read(MapDetail)
+    old, new = was.read(Gist), now.read(Gist)
     lost, back = _moved(old.missing_paths, new.missing_paths)
     known, learned = set(old.baseline), set(new.baseline)
     if lost:
@@ -37,7 +38,7 @@ def path_events(was: CellView | None, now: CellView | None) -> Iterator[PathEven
     if there:
         yield PathEvent("path-back", f"has {_named(there)} again", {"paths": there[:SHOWN], "count": len(there)})
     if known and known != learned:
-        source = new.paths["expected_source"]
+        source = now.read(MapDetail).paths["expected_source"]
         more = {"before": len(known), "after": len(learned), "expected_source": source}
         yield PathEvent("paths-expected", f"{len(learned)} paths are expected now, {len(known)} before ({source})", more)
 

@@ -1,7 +1,8 @@
 """Turns the engine's news into events: what edits did, who came and went, which cells and LUNs read otherwise than before.
 
 What is cheap is told at once. Cells are told by comparing rows, which are worked out anew for that: some time after the news, so that many
-of them cost one look, and never so often that it costs more than a small part of the processor. Nothing new costs nothing.
+of them cost one look, and never so often that it costs more than a small part of the processor. News of which there is
+certainly nothing to tell cost no look (`agent.events.gist`).
 """
 
 import asyncio
@@ -10,6 +11,7 @@ from collections.abc import Callable, Iterable, Sequence
 
 from agent import __version__
 from agent.edits.edit_view import applied_one, edit_line, is_late, short, why_applied, writer_of
+from agent.events.gist import Entries, uneventful
 from agent.events.kinds import AGENT_STOPPED
 from agent.events.log import EventLog
 from agent.events.matrix_events import Happening, MatrixEvents
@@ -17,6 +19,7 @@ from agent.picture.picture import Picture
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.runner import boottime_ms
+from store.health.matrix import Reporter
 from store.limits import limit
 from store.replica.clocks import Actor, Dot
 from store.replica.fold import Fold
@@ -59,6 +62,8 @@ class EventSources:
         self._counted = self._counts()
         self._alarmed: dict[tuple[str, str], float] = {}
         self._matrix = MatrixEvents(picture)
+        self._health: dict[str, Entries] = {}
+        """Each node's cells at its last news."""
 
     def started(self) -> None:
         """The agent is up; what is there now is no news."""
@@ -84,8 +89,10 @@ class EventSources:
                 self._note_members()
         if change.standing:
             self._note_standing(change.standing)
-        if change.keys or change.health or change.standing:
+        if change.keys or change.standing:
             self._wake.set()
+        for name in change.health:
+            self._note_health(name)
 
     def alarmed(self, alarm: Alarm) -> None:
         """Tell an alarm, unless it was told a moment ago."""
@@ -191,6 +198,13 @@ class EventSources:
             self._tell(kind, happenings)
 
     # -- nodes --------------------------------------------------------------------------------------------------------
+
+    def _note_health(self, name: str) -> None:
+        before, after = self._health.pop(name, {}), self._picture.entries(name)
+        if after:
+            self._health[name] = after
+        if not self._wake.is_set() and not (self._engine.published_reporter(name) is Reporter.FRESH and uneventful(before, after)):
+            self._wake.set()
 
     def _note_standing(self, names: Iterable[str]) -> None:
         """Tell how nodes stand; of one that comes and goes only what is worse than was told, until that is over."""

@@ -32,7 +32,7 @@ _KNOW_IT = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
 _SEES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 
 
-class _Told(Detail, frozen=True):
+class JudgedDetail(Detail, frozen=True):
     """What of a map's detail is judged."""
 
     alias: str | None = None
@@ -46,20 +46,20 @@ class _Told(Detail, frozen=True):
     used_by: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
 
 
-def _read(cell: CellView) -> _Told:
-    return _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(_Told)
+def _read(cell: CellView) -> JudgedDetail:
+    return _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(JudgedDetail)
 
 
 @lru_cache(maxsize=16_384)
-def _unpacked(cell: PackedCell) -> _Told:
+def _unpacked(cell: PackedCell) -> JudgedDetail:
     """Read once: all rows are judged anew when a node comes or goes, and most cells are as they were."""
-    return _alike(msgspec.msgpack.encode(cell.read(_Told)))
+    return _alike(msgspec.msgpack.encode(cell.read(JudgedDetail)))
 
 
 @lru_cache(maxsize=4096)
-def _alike(told: bytes) -> _Told:
+def _alike(told: bytes) -> JudgedDetail:
     """What most nodes tell of one LUN is the same, and is kept once."""
-    return msgspec.msgpack.decode(told, type=_Told)
+    return msgspec.msgpack.decode(told, type=JudgedDetail)
 
 
 def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Judged:
@@ -70,8 +70,9 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
         return Judged(shown, (), used)
     cells = {node: _by_use(cell, told[node]) if node in told else cell for node, cell in shown.items()}
     heard = {node: each for node, each in told.items() if node not in excluded}
-    apart = _two_disks({node: each for node, each in heard.items() if not _merges(each, shown[node])})
-    merged = {node for node, each in told.items() if _merges(each, shown[node])} | apart
+    merging = {node for node, each in told.items() if _merges(each, shown[node])}
+    apart = _two_disks({node: each for node, each in heard.items() if node not in merging})
+    merged = merging | apart
     unsafe = not merged.isdisjoint(heard) or any(LUN_SHRUNK in shown[node].reasons for node in heard)
     behind = {} if unsafe else _behind(heard, shown)
     cells.update({node: _worse(cells[node], CellState.FAILED, MERGED_LUNS) for node in merged})
@@ -88,7 +89,7 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
     return Judged(cells, tuple(found.values()), RollUp.FAILED if unsafe else used)
 
 
-def _is_used(told: _Told) -> bool:
+def _is_used(told: JudgedDetail) -> bool:
     return told.used_by is not UNSET and bool(told.used_by)
 
 
@@ -98,7 +99,7 @@ def _lost_use(shown: Mapping[str, ShownCell], excluded: Collection[str]) -> Roll
     return RollUp.UNKNOWN if any(cell is not None and _is_used(_read(cell)) for cell in lost) else RollUp.UNUSED
 
 
-def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, _Told]) -> bool:
+def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -> bool:
     """Whether all nodes are well and tell the same disk, as of most LUNs: then there is nothing to judge."""
     if not told or len(told) < len(shown) or not all(cell.state is CellState.HEALTHY for cell in shown.values()):
         return False
@@ -113,7 +114,7 @@ def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, _Told]) -> bool:
     ) and (first.serials is UNSET or len(first.serials) < 2)
 
 
-def _by_use(cell: ShownCell, told: _Told) -> ShownCell:
+def _by_use(cell: ShownCell, told: JudgedDetail) -> ShownCell:
     """A map that is not configured, or not for this node, is as well as its paths are if somebody uses it.
 
     One that is dead counts unless it is known that nobody does.
@@ -133,14 +134,16 @@ def _worse(cell: ShownCell, state: CellState, why: Code) -> ShownCell:
     return ShownCell(worst, tuple(dict.fromkeys((why, *cell.reasons))), cell.cell)
 
 
-def _merges(told: _Told, cell: ShownCell) -> bool:
+def _merges(told: JudgedDetail, cell: ShownCell) -> bool:
     """Whether the node's own paths lead to several disks."""
-    return MERGED_LUNS in told.flags or MERGED_LUNS in cell.reasons or len(_words(told.serials or ())) > 1
+    serials = told.serials or ()
+    return MERGED_LUNS in told.flags or MERGED_LUNS in cell.reasons or (len(serials) > 1 and len(_words(serials)) > 1)
 
 
-def _two_disks(heard: Mapping[str, _Told]) -> set[str]:
+def _two_disks(heard: Mapping[str, JudgedDetail]) -> set[str]:
     """The nodes that see different disks by this WWID, of those that see one each. Empty if it is the same."""
-    if len(heard) < 2:
+    disks = [(each.serials, each.products, each.product) for each in heard.values()]
+    if disks[1:] == disks[:-1]:
         return set()
     serials = {node: _words(each.serials) for node, each in heard.items() if each.serials}
     products = {node: _words(each.products or [each.product]) for node, each in heard.items() if each.products or each.product.strip()}
@@ -151,25 +154,25 @@ def _words(texts: Iterable[str]) -> frozenset[str]:
     return frozenset(" ".join(text.split()) for text in texts)
 
 
-def _disks(heard: Mapping[str, _Told], nodes: Iterable[str]) -> str:
+def _disks(heard: Mapping[str, JudgedDetail], nodes: Iterable[str]) -> str:
     """Which disk each of them sees."""
     return "; ".join(f"{node} {_disk(heard[node])}" for node in sorted(nodes)[:4])
 
 
-def _disk(told: _Told) -> str:
+def _disk(told: JudgedDetail) -> str:
     array = " ".join(f"{told.vendor} {told.product}".split())
     serials = ", ".join(sorted(_words(told.serials or ())))
     return f"{array}{' serial number ' if array else 'serial number '}{serials}" if serials else array
 
 
-def _behind(heard: Mapping[str, _Told], shown: Mapping[str, ShownCell]) -> dict[str, int]:
+def _behind(heard: Mapping[str, JudgedDetail], shown: Mapping[str, ShownCell]) -> dict[str, int]:
     """The nodes that see less of it than others do, with the size that they see; not those that say themselves what they have to do."""
     sizes = {node: each.size_bytes for node, each in heard.items() if each.size_bytes}
     most = max(sizes.values(), default=0)
     return {node: size for node, size in sizes.items() if size < most and _KNOW_IT.isdisjoint(shown[node].reasons)}
 
 
-def _grows(found: Finding, heard: Mapping[str, _Told], behind: Mapping[str, int]) -> Finding:
+def _grows(found: Finding, heard: Mapping[str, JudgedDetail], behind: Mapping[str, int]) -> Finding:
     most = max(each.size_bytes or 0 for each in heard.values())
     ahead = sorted(node for node, each in heard.items() if each.size_bytes == most)
     seen = [f"{node} sees {size_words(size)}" for node, size in sorted(behind.items())][:4]
@@ -179,7 +182,7 @@ def _grows(found: Finding, heard: Mapping[str, _Told], behind: Mapping[str, int]
     return _about(found, f"nodes see different sizes: {', '.join(seen)}, {', '.join(ahead[:4])} {size_words(most)}", hint)
 
 
-def _given_up(found: Finding, heard: Mapping[str, _Told]) -> Finding:
+def _given_up(found: Finding, heard: Mapping[str, JudgedDetail]) -> Finding:
     """How a map ends that nobody wants any more, and whose users wait."""
     alias = next((heard[node].alias for node in found.nodes if node in heard and heard[node].alias), found.ids[0])
     hint = (

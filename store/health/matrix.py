@@ -44,6 +44,7 @@ class RollUp(StrEnum):
 SEVERITY: dict[str, int] = {state: rank for rank, state in enumerate(CellState)}
 ROLL_UP_SEVERITY: dict[str, int] = {state: rank for rank, state in enumerate(RollUp)}
 
+_STATES = {state.value: state for state in CellState}
 _OK = frozenset({CellState.HEALTHY, CellState.DEGRADED})
 _DOWN = frozenset({CellState.MISSING, CellState.FAILED})
 _CARRIES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.PENDING, CellState.UNKNOWN})
@@ -51,7 +52,7 @@ _CARRIES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, C
 
 def read_state(text: str) -> CellState:
     """The state that a peer's text names; a name from another version reads as unknown."""
-    return CellState(text) if text in SEVERITY else CellState.UNKNOWN
+    return _STATES.get(text) or CellState.UNKNOWN
 
 
 class Reporter(StrEnum):

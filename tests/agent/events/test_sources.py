@@ -481,6 +481,37 @@ async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any
     assert "failed" in [event.get("after") for event in told]
 
 
+async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    watched = Watched(node)
+
+    def wakes(before: Cell, *after: Cell) -> bool:
+        for cells in ([before], after):
+            watched.sources._wake.clear()
+            node.runner.observe(cells)
+            watched.take(look=False)
+        return watched.sources._wake.is_set()
+
+    first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
+    other_path = replace(first, detail={"path_list": [{"id": "b"}]})
+    assert not wakes(first, other_path)
+    for detail in ({"missing_paths": ["a"]}, {"baseline": ["a"]}, {"size_bytes": 1}, {"serials": ["x"]}, {"flags": ["io-hangs"]}):
+        assert wakes(first, replace(first, detail=detail)), detail
+    assert wakes(first, replace(first, state="failed")) and wakes(first, replace(first, reasons=()))
+    assert wakes(first) and wakes(first, other_path, cell(wwid="b"))
+    for change in ({"state": "unknown"}, {"kind": STORAGE}):
+        assert wakes(replace(first, **change), replace(other_path, **change))
+
+
+async def test_a_loss_after_a_change_that_nobody_looked_at_is_one_event(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = memory_cluster("n1")["n1"]
+    node.runner.observe([cell()])
+    watched = Watched(node)
+    node.runner.observe([msgspec.structs.replace(cell(), detail={"priority": 50})])
+    monkeypatch.setattr(node.engine, "published_reporter", lambda _: Reporter.STALE)
+    assert [event["kind"] for event in watched.of("cell", "cells")] == ["cells"]
+
+
 def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> None:
     source = Path(event_sources.__file__).read_text()
     told = set(re.findall(r'(?:note|_tell)\(\s*"([a-z-]+)"', source)) | set(re.findall(r'"(late-edit)" if late else "(?:edit)"', source))

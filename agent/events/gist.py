@@ -1,0 +1,35 @@
+"""Whether a node's new health can lead to an event: if not, no row is worked out for it. In doubt it can."""
+
+from collections.abc import Mapping, Sequence
+
+from agent.judgement.maps import JudgedDetail
+from store.health.cells import MULTIPATH_MAP, CellView
+from store.health.matrix import CellState
+from store.health.streams import Held
+
+MOST_CELLS = 16
+"""More changed cells are not looked into while news come in: the comparison of rows does that in turns."""
+
+Entries = Mapping[tuple[str, str], Held]
+
+
+class Gist(JudgedDetail, frozen=True):
+    """All of a map's detail that an event can follow from: what is judged, and which paths are expected and lacking."""
+
+    missing_paths: Sequence[str] = []
+    baseline: Sequence[str] = []
+
+
+def same_gist(was: CellView | None, now: CellView | None) -> bool:
+    """Whether two cells of one map, both known, differ in nothing that events tell."""
+    if was is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
+        return False
+    return was.state == now.state and was.reasons == now.reasons and was.read(Gist) == now.read(Gist)
+
+
+def uneventful(before: Entries, after: Entries) -> bool:
+    """The same of all cells of one node."""
+    if len(before) != len(after):
+        return False
+    changed = [(was, now) for key, now in after.items() if (was := before.get(key)) is not now]
+    return 0 < len(changed) <= MOST_CELLS and all(was is not None and same_gist(was.cell, now.cell) for was, now in changed)
