@@ -228,8 +228,11 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             alarms.raise_alarm(alarm.code, alarm.message)
             sources.alarmed(alarm)
 
+        def reserved() -> bool:
+            return guard.guard.ceiling > engine.replica.fold.clock.get(birth.actor, 0)
+
         guarded = GuardedLog(database, guard, applied_clock)
-        runner = Runner(engine, transport, guarded, published=told.publish, alarmed=alarmed, recording=recording)
+        runner = Runner(engine, transport, guarded, published=told.publish, alarmed=alarmed, recording=recording, reserved=reserved)
         stack.push_async_callback(runner.stop)
         host.attach(runner)
         writer = Writer(engine, runner, picture, host.portals.known)

@@ -3,7 +3,8 @@
 Theory of operation. Every node holds the whole configuration (a `Replica`) and every node's health (an `Exchange`). What changes here
 is pushed at once; what a push missed is found by the pull: each second this node shows one peer a digest, and the peer answers with what
 is lacking. Nothing is advertised before it is durable: edits go through the intake to a `Commit` effect, and only `Committed` folds them,
-raises the clock and pushes them. In a small cluster pushed bodies are not forwarded, for everybody gets them from their author; in a large
+raises the clock and pushes them (but see `gossip.sync.early`).
+In a small cluster pushed bodies are not forwarded, for everybody gets them from their author; in a large
 one the first receipt of a signed body is handed on before it is committed, which advertises nothing.
 
 The parts: `mesh` (connections, hellos, sessions), `vitals` (who is up), `antientropy` (digests and deltas), `pulse` (health), `authoring`
@@ -20,6 +21,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from gossip.events import (
+    Commit,
     CommitFailed,
     Committed,
     Effect,
@@ -50,7 +52,8 @@ from gossip.sync.intake import Intake
 from gossip.sync.pulse import Pulse
 from gossip.sync.shares import Allowances
 from gossip.wire import codec
-from gossip.wire.messages import Delta, Digest, Hello, Ping, Pong
+from gossip.wire.ed25519 import SIGNATURE_BYTES
+from gossip.wire.messages import Declined, Delta, Digest, Early, Hello, Ping, Pong
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.cluster import CLONE, CONFIG_BEHIND, RETIRED
 from store.codes.files import CLONED
@@ -116,7 +119,9 @@ class Engine:
         self._handlers: Handlers = {
             Digest: self._digest,
             Delta: self._delta,
+            Early: self._early,
             Pong: self._pong,
+            **self._commits.early.handlers,
             **self._vitals.handlers,
             **self._upkeep.handlers,
             **self._moves.handlers,
@@ -314,8 +319,9 @@ class Engine:
             case Tick():
                 self._tick(now_ms)
             case LocalEdit():
-                if self._commits.write(event, self.continuity) and not event.more:
+                if self._commits.write(event, continuity := self.continuity) and not event.more:
                     self._next_transaction()
+                    self._commits.hurry(event, continuity, now_ms)
             case LocalSnapshot():
                 self._pulse.snapshot(event, now_ms)
             case PeerUp():
@@ -499,6 +505,7 @@ class Engine:
         if first is None:
             return
         peer.heard_ms = now_ms
+        self._commits.early.greeted(peer)
         self.mesh.heard_as(peer, hello.hears, now_ms)
         self._vitals.heard(peer.name, now_ms, direct=True)
         if first:
@@ -534,6 +541,14 @@ class Engine:
                 self._follow_members(now_ms)
                 return
         self._pulse.take(peer, delta, self._waited_ms if now_ms < self._waited_until else 0, now_ms)
+
+    def _early(self, peer: Peer, early: Early, now_ms: int) -> None:
+        free = self._settled and self.replica.knows(peer.actor) and not self._upkeep.busy and not self.damaged
+        if free and self._commits.early.take(peer, early, partial(self._allowances.lets, self.replica, peer.registered, now_ms), now_ms):
+            self._state.effects.append(Commit(self._intake.in_flight))
+        else:
+            self.counters["edits_declined"] += 1
+            self._state.send((peer.key,), Declined(early.edit[-SIGNATURE_BYTES:]))
 
     def _pong(self, peer: Peer, pong: Pong, now_ms: int) -> None:
         self._vitals.pong(peer, pong, now_ms)

@@ -34,6 +34,8 @@ class LocalEdit:
     """Another one follows at once: both go to the disk in one transaction."""
     person: str = ""
     """The user who asked for it; empty if the agent writes by itself."""
+    reserved: bool = False
+    """The guard file has room for its number already, so it may leave before its commit."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,6 +44,7 @@ class _Edit(msgspec.Struct, frozen=True):
     covers: dict[str, tuple[Dot, ...]]
     more: bool = False
     person: str | msgspec.UnsetType = msgspec.UNSET
+    reserved: bool | msgspec.UnsetType = msgspec.UNSET
 
 
 class _Batch(msgspec.Struct, frozen=True):
@@ -92,7 +93,17 @@ def reduced(event: Event, health: Health, largest_health: int) -> tuple[Any, int
         case LocalEdit():
             changes = {key: dict(value) if value is not None else None for key, value in event.changes.items()}
             covers = {key: tuple(dots) for key, dots in event.covers.items()}
-            edit = _Edit(event.request, changes, event.wall, event.reason, event.kind, covers, event.more, event.person or msgspec.UNSET)
+            edit = _Edit(
+                event.request,
+                changes,
+                event.wall,
+                event.reason,
+                event.kind,
+                covers,
+                event.more,
+                event.person or msgspec.UNSET,
+                event.reserved or msgspec.UNSET,
+            )
             return edit, len(_encoder.encode(edit))
         case _:
             return event, 0
@@ -115,7 +126,15 @@ def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
         case _Edit():
             # Interned: an edit leaves a field out if it is the default itself, not if it only equals it.
             return LocalEdit(
-                kept.request, kept.changes, kept.wall, kept.reason, intern(kept.kind), kept.covers, kept.more, kept.person or ""
+                kept.request,
+                kept.changes,
+                kept.wall,
+                kept.reason,
+                intern(kept.kind),
+                kept.covers,
+                kept.more,
+                kept.person or "",
+                kept.reserved is True,
             )
     event: Event = kept
     return event

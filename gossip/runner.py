@@ -99,7 +99,10 @@ class Runner:
         published: Callable[[Publish], None],
         alarmed: Callable[[Alarm], None],
         recording: Recording | None = None,
+        reserved: Callable[[], bool] = lambda: False,
     ) -> None:
+        """`reserved` tells whether the guard file has room for this node's next edit."""
+        self._reserved = reserved
         self.engine = engine
         self.recording = recording
         self.rebasing = False
@@ -218,7 +221,7 @@ class Runner:
             request = next(self._numbers)
             futures.append(asyncio.get_running_loop().create_future())
             self._requests[request] = futures[-1]
-            self.dispatch(replace(edit, request=request, more=len(futures) < len(edits)))
+            self.dispatch(replace(edit, request=request, more=len(futures) < len(edits), reserved=self._reserved()))
         return (await futures[0],) if len(futures) == 1 else tuple(await asyncio.gather(*futures))
 
     def observe(self, cells: Iterable[Cell]) -> None:

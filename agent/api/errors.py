@@ -11,7 +11,7 @@ from starlette.responses import Response
 from agent.edits.history import ChangedSince
 from agent.edits.writer import ConflictOpen, Refused, StaleDigest, problem_json
 from apply.options.problems import Problem
-from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, RETIRED, STORAGE_FAILED
+from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.files import CLONED
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
 from store.codes.table import TABLE
@@ -31,6 +31,7 @@ _OF_THE_TABLE = {
     PURGE_FAILED: HTTPStatus.SERVICE_UNAVAILABLE,
     JOINING: HTTPStatus.SERVICE_UNAVAILABLE,
     STOPPING: HTTPStatus.SERVICE_UNAVAILABLE,
+    OUTCOME_UNKNOWN: HTTPStatus.INSUFFICIENT_STORAGE,
     STORAGE_FAILED: HTTPStatus.INSUFFICIENT_STORAGE,
 }
 """Codes that nodes say elsewhere too, with the words of the one table."""

@@ -15,6 +15,8 @@ from store.replica.members import Member, MemberState
 
 EARLY_PROBES = "early-probes"
 """The feature of a node that probes before it suspects, and answers a probe in vain."""
+EARLY_EDITS = "early-edits"
+"""The feature of a node that knows the messages EARLY and DECLINED."""
 HELLO_WITHIN_MS = 5_000
 REMIND_MS = 1_000
 MISHEARD_MS = LATELY_MS + 1_000
@@ -178,7 +180,7 @@ class Mesh:
             version_min=codec.VERSION_MIN,
             version_max=codec.VERSION_MAX,
             boot_nonce=identity.boot_nonce,
-            features=(EARLY_PROBES,),
+            features=(EARLY_PROBES, EARLY_EDITS),
             ask=ask or peer.hello is None,
             hears=peer.sessions.alive(now_ms),
         )

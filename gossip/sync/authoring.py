@@ -23,7 +23,7 @@ from store.codes.trust import EDITS_DAMAGED
 from store.document import Options, in_document
 from store.limits import limit
 from store.replica.authors import CLUSTER_KEY
-from store.replica.clocks import ACTOR_BYTES, Actor, Vector
+from store.replica.clocks import ACTOR_BYTES, Actor, Dot, Vector
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, frozen_changes, seal, session_actor
 from store.replica.members import MemberState, Role
 from store.replica.person import body_with
@@ -55,8 +55,11 @@ class Authoring:
         self._nonce = b""
         """What the session actor is made from; empty while this node writes as its identity actor."""
         identity = state.identity.actor
-        self._former = {identity, *(s.edit.actor for s in state.replica.edits() if s.edit.owner == identity)}
-        """The actors under which this node certainly wrote in its former lives."""
+        former = {identity, *(s.edit.actor for s in state.replica.edits() if s.edit.owner == identity)}
+        self._former = {actor: state.replica.fold.clock.get(actor, 0) + 1 for actor in former}
+        """The actors under which this node certainly wrote before, each with the number of an edit that may have left early."""
+        self._unheard = {member.actor for member in state.replica.registry.active} - {identity}
+        """Who may have taken such an edit, and has not vouched since."""
 
     def continuity(self, *, caught_up: bool) -> Continuity:
         """What is known now."""
@@ -70,15 +73,23 @@ class Authoring:
         return Continuity.SURE if vouched else Continuity.UNPROVEN
 
     def note(self, key: str, hears: bytes, clock: Vector, now_ms: int) -> bool:
-        """A peer showed its clock, and to which session it listens; whether it knows of edits of this node that are not here."""
+        """A peer showed its clock, and to which session it listens; whether it has edits that this node has lost."""
         peer, state = self._mesh.peers[key], self._state
         self._mesh.heard_as(peer, hears, now_ms)
-        own = {self.actor, *self._former}
-        pending = self._intake.own_pending
-        further = any(clock.get(actor, 0) > state.replica.fold.clock.get(actor, 0) + pending[actor] for actor in own)
+        further = []
+        if clock:
+            here, pending = state.replica.fold.clock, self._intake.own_pending
+            further = [actor for actor in (self.actor, *self._former) if clock.get(actor, 0) > here.get(actor, 0) + pending[actor]]
         if hears or further:
             peer.vouched = hears == state.identity.session and not further
-        return further
+        if peer.vouched:
+            self._unheard.discard(peer.actor)
+        return any(clock[actor] > self._former.get(actor, 0) for actor in further)
+
+    def gave_away(self, dot: Dot) -> None:
+        """The edit left early and was not committed: its number is spent, and who has it is not further on than this node ever was."""
+        self._former[dot.actor] = dot.counter
+        self.renew()
 
     @property
     def actor(self) -> Actor:
@@ -158,6 +169,7 @@ class Authoring:
     def _begins(self, event: LocalEdit, continuity: Continuity) -> bool:
         """Whether the edit is the first under another actor."""
         unproven = (self._doubted or not self._nonce) and continuity is not Continuity.SURE
+        unproven |= not self._nonce and bool(self._unheard)
         return unproven and not founds(event.changes, self._state.replica)
 
     def _made(self, event: LocalEdit, pending: Counter[Actor], nonce: bytes) -> SignedEdit:

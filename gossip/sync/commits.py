@@ -11,8 +11,9 @@ from gossip.mesh.connections import Mesh
 from gossip.state import State
 from gossip.sync.antientropy import AntiEntropy
 from gossip.sync.authoring import Authoring, Continuity
+from gossip.sync.early import EarlyEdits
 from gossip.sync.intake import Intake
-from store.codes.cluster import EDITS_IMPOSSIBLE, EDITS_REFUSED, EDITS_VOID, STORAGE_FAILED
+from store.codes.cluster import EDITS_IMPOSSIBLE, EDITS_REFUSED, EDITS_VOID, OUTCOME_UNKNOWN, STORAGE_FAILED
 from store.codes.trust import ENDED_WRITES
 from store.errors import listed
 from store.limits import limit
@@ -32,6 +33,7 @@ class Commits:
         self._intake = intake
         self._pull = pull
         self._authoring = authoring
+        self.early = EarlyEdits(state, mesh, intake, pull)
         self._requests: dict[bytes, int] = {}
         """The requests that are not answered yet, by the edit that was made for each."""
         self._disk_failed = False
@@ -87,6 +89,13 @@ class Commits:
             self._state.effects.append(Commit(batch))
         return bool(batch)
 
+    def hurry(self, event: LocalEdit, continuity: Continuity, now_ms: int) -> None:
+        """Let the edit that was just written leave early, if it is the batch in flight and all is well."""
+        batch = self._intake.in_flight
+        alone = len(batch) == 1 and self._requests.get(_request(batch[0])) == event.request
+        if alone and event.reserved and continuity is Continuity.SURE and not self._disk_failed:
+            self.early.send(batch[0], now_ms)
+
     def done(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
         """The batch is durable: fold it, push what is this node's own, answer its users. Returns the keys that it changed."""
         state = self._state
@@ -102,8 +111,9 @@ class Commits:
             state.alarm(ENDED_WRITES, f"edits came that {listed(fell, 5)} wrote without being a member: they change nothing")
         self._intake.landed()
         own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request(signed) in self._requests]
+        served = self.early.committed(batch, now_ms)
         if own:
-            self._pull.push((signed.raw for signed in own), self._mesh.eager_keys())
+            self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in served])
             self._pull.announce(own[-1].raw, now_ms)
         for signed in own:
             state.effects.append(Accepted(self._requests.pop(_request(signed)), signed.dot))
@@ -112,6 +122,12 @@ class Commits:
     def failed(self, event: CommitFailed) -> None:
         """Nothing of the batch is durable: it is lost, and so is what this node made on top of it."""
         self._state.counters["commits_failed"] += 1
+        if (sent := self.early.sent) is not None and event.batch[0] == sent:
+            self.early.failed()
+            self._authoring.gave_away(sent.dot)
+            self._pull.lost()
+            why = f"{event.why}; the outcome is unknown: other nodes were sent the edit, and if one has it, it counts"
+            self._state.effects.append(Rejected(self._requests.pop(_request(sent)), OUTCOME_UNKNOWN, why))
         if self._intake.lacks:
             self._pull.lost()
         for signed in (*event.batch, *self._intake.failed()):

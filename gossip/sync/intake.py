@@ -47,6 +47,8 @@ class Intake:
         self._made: set[Dot] = set()
         """What this process made of all that is not committed. Another process may write under the same identity."""
         self.in_flight: tuple[SignedEdit, ...] = ()
+        self.stands_in: Actor | None = None
+        """The member whose early edit is in flight."""
 
     def rebase(self, replica: Replica) -> None:
         """Go on with another replica; what was held back is asked for again if it is still missing."""
@@ -129,6 +131,15 @@ class Intake:
         other = decode_edit(kept)
         return other.body != signed.body and None not in (self._replica.signer(signed), self._replica.signer(other))
 
+    def take_early(self, signed: SignedEdit, signer: bytes, lets: Callable[[SignedEdit], bool]) -> bool:
+        """Make the edit the batch in flight, if nothing at all speaks against that; whether it is."""
+        if self.in_flight or self.waiting or fill(self._replica) >= 1:
+            return False
+        if self._replica.admit(signed, signer=signer) is not Admission.READY or not lets(signed):
+            return False
+        self.in_flight, self.stands_in = (signed,), signed.edit.owner
+        return True
+
     def add_own(self, signed: SignedEdit) -> None:
         """Queue an edit that this node just made."""
         self._own.append(signed)
@@ -184,11 +195,11 @@ class Intake:
     def landed(self) -> None:
         """The batch in flight is durable."""
         self._made.difference_update(signed.dot for signed in self.in_flight)
-        self.in_flight = ()
+        self.in_flight, self.stands_in = (), None
 
     def failed(self) -> tuple[SignedEdit, ...]:
         """The batch in flight is lost. So are this node's own edits behind it, which build on it: these are returned."""
-        self.in_flight = ()
+        self.in_flight, self.stands_in = (), None
         lost, self._own = tuple(self._own), []
         self._made.clear()
         return lost

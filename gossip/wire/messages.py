@@ -283,6 +283,25 @@ class Moved(Message, frozen=True, array_like=True):
     answer: bool = False
 
 
+class Early(Message, frozen=True, array_like=True):
+    """An `edit` of the sender that is still on its way to the sender's disk, for the receivers in these `sessions`."""
+
+    CLASS = 12
+    ANSWER = "DECLINED, if it is not committed at once"
+
+    edit: bytes
+    sessions: Annotated[tuple[Annotated[bytes, Meta(max_length=SESSION_BYTES)], ...], Meta(max_length=256)]
+
+
+class Declined(Message, frozen=True, array_like=True):
+    """The receiver's early edit with this `signature` was not taken."""
+
+    CLASS = 13
+    ANSWER = "a DELTA, once the edit is committed"
+
+    signature: Annotated[bytes, Meta(max_length=64)]
+
+
 TYPES: dict[int, type[Message]] = {kind.CLASS: kind for kind in Message.__subclasses__()}
 """All of them, by the number of their class."""
 

@@ -144,6 +144,13 @@ STORAGE_FAILED = ALARMS.code(
     "die Datenbank ließ sich nicht schreiben; von der Änderung blieb nichts",
     "look at the disk's space, the disk, and the owner of the state directory",
 )
+OUTCOME_UNKNOWN = ALARMS.code(
+    "outcome-unknown",
+    ERROR,
+    "the database could not be written, but other nodes were sent the edit and may have it",
+    "die Datenbank ließ sich nicht schreiben, aber die Änderung ging schon an andere Knoten und gilt vielleicht",
+    "see `pathmesh config history` on another node before you repeat it; then look at this node's disk",
+)
 EQUIVOCATION = ALARMS.code(
     "equivocation",
     ERROR,

@@ -8,13 +8,14 @@ import signal
 import sqlite3
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from scripts.cluster.client import Client
-from scripts.cluster.nodes import Node, wait_for
+from scripts.cluster.nodes import Node, NotReached, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 
 pytestmark = pytest.mark.slow
@@ -111,3 +112,34 @@ def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(t
     assert any(p["code"] == "storage-failed" for p in node.get("/v1/status")["config"]["problems"])
     assert node.ask("POST", "/v1/config/wwids", body, if_match=digest).status == 200
     assert node.stop() == 0 and "Traceback" not in node.log("agent")
+
+
+def test_an_edit_that_left_before_a_crash_is_fetched_back_without_an_alarm(tmp_path: Path, nodes_in: Any) -> None:
+    first, second = nodes_in(tmp_path, 2)
+    first.run("init")
+    first.start_agent()
+    second.run("join", json.loads(first.run("token", "create", "--json").stdout)["token"])
+    second.start_agent()
+    first.run("lun", "add", LUN_A)
+    path, comments = f"/v1/config/wwids/{LUN_A}", map(str, range(100))
+
+    def dies_after_the_push() -> str:
+        """The comment that only the peer has; none if the edit waited for its commit, as it does until the peer vouches."""
+        comment, digest = next(comments), first.ask("GET", "/v1/config").digest
+        with ThreadPoolExecutor(1) as pool, contextlib.closing(sqlite3.connect(first.directory / "state/pathmesh.db")) as other:
+            other.execute("BEGIN IMMEDIATE")
+            answer = pool.submit(first.ask, "PATCH", path, {"set": {"comment": comment}}, if_match=digest)
+            try:
+                wait_for("the peer has it", lambda: second.ask("GET", path).json.get("options") == {"comment": comment}, 2)
+            except NotReached:
+                return ""
+            assert not answer.done()
+            first.agent.kill()
+            first.agent.wait()
+        return comment
+
+    comment = wait_for("an edit leaves early", dies_after_the_push, 60, every=1)
+    first.stop("agent", signal.SIGKILL)
+    first.start_agent()
+    wait_for("its author has it", lambda: first.get(path)["options"] == {"comment": comment}, 30)
+    assert not [problem for problem in first.get("/v1/status")["config"]["problems"] if "restored" in problem["code"]]

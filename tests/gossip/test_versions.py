@@ -17,7 +17,7 @@ import store.replica.level
 import store.replica.person
 from gossip.wire import codec
 from gossip.wire.codec import HEADER_BYTES, decode, encode
-from gossip.wire.messages import TYPES, Alive, Delta, Fetch, Hello, Moved, Probe, Ranges
+from gossip.wire.messages import TYPES, Alive, Declined, Delta, Early, Fetch, Hello, Moved, Probe, Ranges
 from gossip.wire.transport import MessageReceived
 from scripts.golden import frames as golden_frames
 from store.health.matrix import Reporter
@@ -219,7 +219,7 @@ def test_a_node_whose_messages_all_have_unknown_fields_takes_full_part(mixed: Ma
     w.until(lambda: all(w.sees(name, "n1") is Reporter.OFFLINE for name in ("n2", "n3", "n4")), 20_000)
     w.resume("n1")
     w.until(lambda: w.all_see(Reporter.FRESH), 20_000)
-    assert tomorrow.grown.keys() >= {kind.__name__ for kind in {*TYPES.values()} - {Ranges, Alive, Moved}}
+    assert tomorrow.grown.keys() >= {kind.__name__ for kind in {*TYPES.values()} - {Ranges, Alive, Moved, Early, Declined}}
     assert tomorrow.grown[Probe.__name__] and tomorrow.grown[Fetch.__name__]
     assert {"teleportation"} < set(engine(w, "n1").peers[w.nodes["n3"].member.curve_key].hello.features)
     for node in w.nodes.values():

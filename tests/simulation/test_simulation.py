@@ -22,7 +22,8 @@ ALWAYS = (
     "message of a former session", "message of a stranger", "message of unknown class", "news from behind the floor", "one-way partition",
     "restoration found out", "retired", "send refused", "session actor used", "state refolded", "storage failed", "suspect refuted",
     "suspicion withheld", "tombstone collected", "torn commit kept", "torn commit lost", "truncated delta", "value kept",
-    "version mismatch", "whole machine restored", "write refused",
+    "version mismatch", "whole machine restored", "write refused", "commit failed after the push", "crash after the push",
+    "early edit declined",
 )  # fmt: skip
 """Each happens in one seed of twenty or more. Who makes one of them rare has weakened the simulation."""
 

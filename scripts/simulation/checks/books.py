@@ -63,6 +63,8 @@ class Books(Observer):
         """By its number."""
         self.answered: dict[int, Made] = {}
         """By its request."""
+        self.early: Known = 0
+        """Edits that left before their commit: they may be made though that failed."""
         self.excused: Known = 0
         """Edits that only disks had which do not exist any more."""
         self.orphaned: Known = 0
@@ -148,7 +150,11 @@ class Books(Observer):
 
     def _never_made(self, machine: Machine, edits: Iterable[Made]) -> None:
         for made in list(edits):
-            if made.author == machine.label and not any(m.disk.known & made.bit for m in self.world.machines.values()):
+            if (
+                made.author == machine.label
+                and not made.bit & self.early
+                and not any(m.disk.known & made.bit for m in self.world.machines.values())
+            ):
                 self.oracle.withdraw(made)
 
     def persisting(self, machine: Machine, batch: Sequence[SignedEdit]) -> Known:
@@ -157,6 +163,8 @@ class Books(Observer):
         for signed in batch:
             if signed.dot in machine.disk.dots:
                 self.fail(4, machine, f"{edit_name(signed)} is written twice")
+            if signed.raw not in self.oracle.by_raw:
+                self.fail(4, machine, f"{edit_name(signed)} names two edits")
             known |= self.oracle.by_raw[signed.raw].bit
         self._holds(machine, known)
         return known

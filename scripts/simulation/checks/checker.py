@@ -23,14 +23,16 @@ from gossip.events import (
     Rebased,
     Rejected,
 )
-from gossip.wire.messages import Chunk, Delta, Digest, Fetch, Message
+from gossip.wire.messages import Chunk, Delta, Digest, Early, Fetch, Message
 from scripts.simulation.checks.base import BaseChecks
 from scripts.simulation.checks.health import HealthChecks
+from scripts.simulation.checks.made import Made
 from scripts.simulation.world import seams
 from scripts.simulation.world.disk import Disk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Ages, Frame
 from scripts.simulation.world.world import World
+from store.document import in_document
 from store.limits import limit
 
 
@@ -44,6 +46,7 @@ class Checker(BaseChecks):
         self._dirty: dict[str, set[str]] = {}
         self._fetched: defaultdict[Machine, set[tuple[bytes, int]]] = defaultdict(set)
         """The pieces of snapshots that each has asked for."""
+        self._set_back: set[Machine] = set()
         world.observer = self
         world.at(world.now + 1_000, self._second)
 
@@ -92,7 +95,11 @@ class Checker(BaseChecks):
             case Accepted():
                 self.accepted(machine, effect)
             case Rejected():
-                self.notes[machine].asked.pop(effect.request, None)
+                asked = self.notes[machine].asked.pop(effect.request, None)
+                if asked and asked.made and asked.made.bit & self.early:
+                    self.world.happened["commit failed after the push"] += 1
+                    if effect.code != "outcome-unknown":
+                        self.fail(1, machine, f"request {effect.request} is refused, and others may have its edit")
             case Alarm():
                 self._alarmed(machine, effect)
             case Publish():
@@ -107,6 +114,7 @@ class Checker(BaseChecks):
     def replaced(self, machine: Machine, before: Disk) -> None:
         """Its identity may say two things under one number."""
         self.health.double(machine)
+        self._set_back.add(machine)
         super().replaced(machine, before)
 
     def cloned(self, machine: Machine) -> None:
@@ -125,6 +133,8 @@ class Checker(BaseChecks):
                     self.fail(1, machine, "an edit is sent before it is durable")
             if message.health or message.beats:
                 return self.health.claims(machine, message)
+        elif isinstance(message, Early):
+            self._left_early(machine, self.oracle.by_raw[message.edit])
         elif isinstance(message, Digest) and self.everything and message.clock:
             state = self.notes[machine].state
             if state is None or dict(message.clock) != self.oracle.clock_of(state):
@@ -138,10 +148,19 @@ class Checker(BaseChecks):
             self.world.happened["bulk transfer put off"] += 1
         return ()
 
+    def _left_early(self, machine: Machine, made: Made) -> None:
+        """Only an edit of the documents may, and only on top of what is durable."""
+        if made.past & ~machine.disk.known or not all(map(in_document, made.changes)):
+            self.fail(1, machine, "an edit is sent before it is durable")
+        self.early |= made.bit
+
     def _alarmed(self, machine: Machine, alarm: Alarm) -> None:
         """An operator is called: not for a clone where there is none (but who sends garbage for a hello is not known for what it is)."""
         doubtful = self.world.happened["garbage sent"] or any(m.clone for m in self.world.machines.values())
         if alarm.code in ("clone", "cloned") and not doubtful:
+            self.fail(4, machine, f"a false alarm: {alarm.message}")
+        lost = self.ever.get(machine.member.actor, 0) & ~machine.disk.known
+        if alarm.code == "restored" and "has edits of this node" in alarm.message and not lost and machine not in self._set_back:
             self.fail(4, machine, f"a false alarm: {alarm.message}")
 
     def _second(self) -> None:

@@ -12,6 +12,8 @@ FROM_COUNTERS = {
     "hold_back_dropped": "hold-back overflow",
     "sends_refused": "send refused",
     "commits_failed": "commit failed",
+    "edits_early": "edit left early",
+    "edits_declined": "early edit declined",
     "messages_unknown": "message of unknown class",
     "messages_bad": "damaged message",
     "peers_expelled": "peer expelled",
@@ -53,7 +55,7 @@ OBSERVED = (
     "memory damaged", "bulk transfer put off", "suspicion withheld", "member flapping", "guest", "level raised", "value kept",
     "traitor admin", "traitor editor", "traitor observer", "traitor lets an admin in", "traitor retires another", "traitor's edit relayed",
     "admins evict each other", "edit fell", "edit stands again", "fallen section kept", "fall confirmed", "stored edit damaged",
-    "foreign key refused",
+    "foreign key refused", "commit failed after the push", "crash after the push",
 )  # fmt: skip
 ALL = tuple(sorted({*FROM_COUNTERS.values(), *FROM_ALARMS.values(), *OBSERVED}))
 ELSEWHERE = {

@@ -5,8 +5,9 @@ from random import Random
 from scripts.simulation.world import seams
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Cut, Shape
-from scripts.simulation.world.sections import KEYS
+from scripts.simulation.world.sections import KEYS, some_value
 from scripts.simulation.world.world import Action, World
+from store.document import Changes
 
 YEAR_MS = 365 * 86_400_000
 
@@ -156,6 +157,38 @@ def _revive(world: World, machine: Machine) -> None:
         world.at(world.now + 1_000, _revive, world, machine)  # it has not died yet
     else:
         _restart(world, machine)
+
+
+def after_the_push(world: World, random: Random) -> bool:
+    """An edit leaves early; then its commit fails, or its author dies and is back at once. Soon that writes again."""
+    machine, key = _some_up(world, random), random.choice(KEYS)
+    if machine is None or machine.running.replica.fold.in_conflict(key):
+        return False
+    counters = machine.running.counters
+    before = counters["edits_early"]
+    machine.guard.ceiling += 1  # as the agent makes room ahead
+    world.edit(machine, {key: some_value(random, key)})
+    if counters["edits_early"] == before or machine.engine is None:
+        return True
+    if random.random() < 0.5:
+        machine.full_until = world.now + random.choice((50, 3_000))
+    else:
+        world.happened["crash after the push"] += 1
+        world.pause(machine)
+        world.at(world.now + random.randint(1, 5), _crash_and_restart, world, machine)
+    world.at(world.now + random.randint(60, 1_500), _write_again, world, machine, {key: some_value(random, key)})
+    return True
+
+
+def _crash_and_restart(world: World, machine: Machine) -> None:
+    if machine.engine is not None:
+        world.crash(machine)
+        _restart(world, machine)
+
+
+def _write_again(world: World, machine: Machine, changes: Changes) -> None:
+    if machine.up and not world.calm and not any(map(machine.running.replica.fold.in_conflict, changes)):
+        world.edit(machine, changes)
 
 
 def crash_all(world: World, random: Random) -> bool:
@@ -317,6 +350,7 @@ ACCIDENTS: dict[str, tuple[Action, int]] = {
     "disk-full": (disk_full, 2),
     "disk-slow": (disk_slow, 2),
     "crash": (crash, 6),
+    "after-the-push": (after_the_push, 4),
     "crash-all": (crash_all, 1),
     "pause": (pause, 3),
     "memory": (memory, 1),

@@ -243,7 +243,8 @@ class World(Ground):
         """A user's write on this machine; returns the number of the request."""
         self._requests += 1
         wall = (WALL_EPOCH_MS + self.now + machine.wall_ms) / 1000
-        self._pump.dispatch(machine, LocalEdit(self._requests, changes, wall, f"u{self._requests}", kind, covers or {}))
+        room = machine.engine is not None and machine.guard.ceiling > machine.engine.replica.fold.clock.get(machine.member.actor, 0)
+        self._pump.dispatch(machine, LocalEdit(self._requests, changes, wall, f"u{self._requests}", kind, covers or {}, reserved=room))
         return self._requests
 
     def report(self, machine: Machine, states: Mapping[str, str]) -> None:

@@ -99,7 +99,8 @@ def test_who_knows_more_of_this_node_than_it_does_itself_does_not_vouch(scribe: 
     p = parts("n2")
     p.open("n2")
     ahead = {scribe.actor("n1"): p.clock[scribe.actor("n1")] + 1}
-    assert vouch(p, "n2", clock=ahead) and not p.mesh.by_name["n2"].vouched
+    assert not vouch(p, "n2", clock=ahead) and not p.mesh.by_name["n2"].vouched, "one edit may have left early: that is no restore"
+    assert vouch(p, "n2", clock={actor: counter + 1 for actor, counter in ahead.items()}) and not p.mesh.by_name["n2"].vouched
     assert not vouch(p, "n2", clock=p.clock) and p.mesh.by_name["n2"].vouched
     signed = make(p, write())
     assert not vouch(p, "n2", clock={signed.dot.actor: signed.dot.counter}), "what waits for the disk may be known already"
@@ -111,7 +112,7 @@ def test_edits_of_a_former_life_count_as_this_nodes_own(scribe: Any, parts: Make
     p = parts("n2", log=[former])
     p.open("n2")
     assert not vouch(p, "n2", clock={former.dot.actor: 1})
-    assert vouch(p, "n2", clock={former.dot.actor: 2})
+    assert vouch(p, "n2", clock={former.dot.actor: 3})
 
 
 def test_the_word_of_the_only_peer_that_it_hears_another_session_stops_nothing(parts: Make) -> None:

@@ -1,0 +1,192 @@
+"""Edits that leave before their commit: each rule with the story that goes wrong without it."""
+
+import msgspec
+import pytest
+
+from gossip.sync.authoring import Authoring, Continuity
+from gossip.sync.early import EarlyEdits
+from gossip.sync.intake import Intake
+from gossip.wire.messages import Declined, Early
+from gossip.wire.transport import MessageReceived
+from scripts.simulation.scenario import LUN, Scenario
+from scripts.simulation.world import forge, seams
+from scripts.simulation.world.observer import Violation
+from store.replica.level import LEVEL_KEY, level_value
+from store.replica.members import ended_value, member_value
+
+EARLY, NEXT = {"alias": "early"}, {"alias": "next"}
+
+
+def calm(nodes=3):
+    story = Scenario(nodes)
+    story.wait(5)
+    story["n1"].guard.ceiling += 64
+    assert story["n1"].running.continuity is Continuity.SURE
+    return story
+
+
+def commit_takes(story, ms):
+    story.world.commit_ms = (ms, ms)
+
+
+def begin(story, ms=1_000, changes=None):
+    """n1 writes, and its disk takes so long."""
+    commit_takes(story, ms)
+    request = story.world.edit(story["n1"], changes or {LUN: EARLY})
+    commit_takes(story, 5)
+    return request
+
+
+def power_cut(story):
+    """n1 loses the commit that is under way, and starts again."""
+    if story["n1"].writing:
+        story.check.lost(story["n1"], story["n1"].writing)
+    story["n1"].writing = None
+    story.kill("n1")
+    story.start("n1")
+
+
+def tell(story, sender, receiver, *messages):
+    story.world.wires.deliver(story[sender], story[sender].key, story[receiver].key, messages)
+
+
+def stalled(story, ms):
+    """An early edit of n1 that reaches nobody for now; returns its message."""
+    story.lose(1)
+    begin(story, ms)
+    story.lose(0)
+    return Early(story["n1"].writing.batch[0].raw, (story["n2"].running.identity.session,))
+
+
+def test_peers_have_it_first_and_the_user_is_answered_after_the_commit():
+    story = calm()
+    request = begin(story)
+    story.wait(0.5)
+    assert [story.value(name, LUN) for name in ("n1", "n2", "n3")] == [None, EARLY, EARLY]
+    assert request not in story["n1"].accepted
+    story.agree()
+    assert request in story["n1"].accepted and not story.alarms("n1")
+
+
+@pytest.mark.parametrize(
+    "changes", [{"member/n9": member_value(forge.member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN: EARLY, "storage/s": {}}]
+)
+def test_other_keys_wait_for_the_commit(changes):
+    story = calm()
+    begin(story, changes=changes)
+    assert story["n1"].writing and not story.world.sent["Early"]
+
+
+def test_nothing_leaves_before_the_guard_has_room():
+    story = calm()
+    story["n1"].guard.ceiling -= 64
+    story.write("n1", LUN, EARLY)
+    assert not story.world.sent["Early"]
+
+
+@pytest.mark.parametrize("ms", [1, 60])
+def test_who_is_busy_or_older_gets_it_with_the_commit(ms):
+    story = calm(4)
+    older = story["n1"].running.mesh.by_name["n3"]
+    older.hello = msgspec.structs.replace(older.hello, features=())
+    commit_takes(story, 30)
+    story.world.edit(story["n2"], {"overrides": {"text": ""}})
+    begin(story, ms)
+    signature = story["n1"].writing.batch[0].signature
+    story.wait(0.1)
+    assert (story.world.sent["Early"], story.world.sent["Declined"]) == (2, 1)
+    assert [story.value(name, LUN) for name in ("n2", "n3", "n4")] == [EARLY] * 3
+    deltas = story.world.sent["Delta"]
+    tell(story, "n2", "n1", Declined(signature))
+    assert story.world.sent["Delta"] == deltas, "and only once"
+
+
+def test_a_forged_one_is_held_against_its_sender():
+    story = calm()
+    early = stalled(story, 1_000)
+    tell(story, "n1", "n2", *(Early(raw, early.sessions) for raw in (b"junk", early.edit.replace(b"early", b"other"))))
+    tell(story, "n3", "n2", early)
+    assert story["n2"].running.counters["messages_bad"] == 3 and not story["n2"].running.held_back
+
+
+def test_a_number_is_not_used_again_once_a_member_went_that_may_have_taken_it():
+    story = calm()
+    stalled(story, 1_000)
+    story.end("n3")
+    power_cut(story)
+    story.write("n2", "member/n3", ended_value(story["n3"].member, evicted=False))
+    story.until(lambda: story["n1"].running.continuity is Continuity.SURE, 20, "all that are left vouch")
+    story.write("n1", LUN, NEXT)
+    assert story["n1"].running.replica.fold.winner(LUN).dot.actor != story["n1"].member.actor
+
+
+def commit_fails(story):
+    story["n1"].full_until = story.world.now + 3_000
+    assert story.refused("n1", LUN, EARLY) == "outcome-unknown"
+    story.wait(1)
+    assert story.refused("n1", LUN, NEXT) == "storage-failed"
+    story.agree()
+    assert story.value("n1", LUN) == EARLY and story.alarms("n1") == {"storage-failed"}
+
+
+def commit_fails_once(story):
+    story["n1"].full_until = story.world.now + 100
+    early = stalled(story, 5)
+    story.wait(5)
+    tell(story, "n1", "n2", early)
+    story.write("n1", LUN, NEXT)
+    story.agree()
+    assert story.conflicts("n3") == [LUN]
+
+
+def crash_beside_slow_peers(story):
+    begin(story)
+    commit_takes(story, 6_000)
+    story.wait(0.1)
+    commit_takes(story, 5)
+    power_cut(story)
+    story.wait(4)
+    story.write("n1", LUN, NEXT)
+    story.agree()
+    assert story.conflicts("n1") == [LUN] and not story.alarms("n1")
+
+
+def comes_after_its_entry_is_forgotten(story):
+    story["n1"].full_until = story.world.now + 100
+    early = stalled(story, 5)
+    story.write("n2", LUN, NEXT)
+    story.write("n2", LUN, None)
+    story.until(lambda: not any(m.running.replica.fold.siblings(LUN) for m in story.world.up), 60, "all forget the deletion")
+    tell(story, "n1", "n2", early)
+    story.wait(1)
+    if story.value("n2", LUN) is not None:
+        story.check.fail(5, story["n2"], "the entry is back")
+
+
+def comes_from_a_former_life(story):
+    early, first = stalled(story, 1_000), story["n1"].running
+    frames = [seams.encode(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
+    for _ in range(2):
+        power_cut(story)
+        story.wait(5)
+    for pair in frames:
+        story.world._pump.dispatch(story["n2"], MessageReceived(story["n1"].key, *pair))
+    story.write("n1", LUN, NEXT)
+
+
+@pytest.mark.parametrize(
+    ("told", "bug", "invariant"),
+    [
+        (commit_fails, (Authoring, "gave_away", lambda self, dot: self._former.update({dot.actor: 0})), 4),
+        (commit_fails_once, (Authoring, "renew", lambda _: None), 4),
+        (crash_beside_slow_peers, (Intake, "stands_in", property(lambda _: None, lambda *_: None)), 4),
+        (comes_after_its_entry_is_forgotten, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
+        (comes_from_a_former_life, (EarlyEdits, "_is_present", lambda *_: True), 4),
+    ],
+)
+def test_the_story_holds_and_breaks_without_its_rule(told, bug, invariant, monkeypatch):
+    told(calm())
+    story = calm()
+    monkeypatch.setattr(*bug, raising=False)
+    with pytest.raises(Violation, match=f"invariant {invariant} broken"):
+        told(story)
