@@ -8,7 +8,7 @@ import os
 import signal
 
 FAILPOINTS: dict[str, str] = {
-    "store.commit.before": "a transaction with edits is written, not committed",
+    "store.commit.before": "a transaction with edits is about to be committed",
     "store.commit.after": "a transaction with edits is committed, nobody has been told",
     "store.rebase.before": "a transaction with a new base is written, not committed",
     "store.rebase.after": "a transaction with a new base is committed, nobody has been told",

@@ -1,9 +1,9 @@
 """A node's SQLite file: the only writer, durable before it returns.
 
-All statements run on one thread of their own with SQLAlchemy Core, so a transaction costs the event loop one hop. Two connections:
-edits and records commit with `synchronous=FULL` (on the disk before the call returns), health with `NORMAL` (it is shown before it is
-written and may be lost with the power). WAL, and `BEGIN IMMEDIATE` by the `begin` hook: a deferred BEGIN fails at once when it turns
-into a write, whatever `busy_timeout` says. Only questions for history and events go another way: `store.database.reader`.
+All statements run on one thread of their own with SQLAlchemy Core, so a transaction costs the event loop one hop. One connection, so its
+pages stay cached. Edits and records commit with `synchronous=FULL` (on the disk before the call returns), health with `NORMAL` (it is
+shown before it is written and may be lost with the power). WAL, and `BEGIN IMMEDIATE` by the `begin` hook: a deferred BEGIN fails at once
+when it turns into a write, whatever `busy_timeout` says. Only questions for history and events go another way: `store.database.reader`.
 """
 
 import fcntl
@@ -12,14 +12,15 @@ import os
 import sqlite3
 import stat
 import time
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any, TypeVar, cast
 
 from sqlalchemy import Connection, Engine, Executable, bindparam, create_engine, delete, event, func, insert, select
 from sqlalchemy.dialects.sqlite import insert as upsert
-from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError
+from sqlalchemy.exc import DatabaseError, IntegrityError, OperationalError, StatementError
 
 from store.codes.files import (
     ALREADY_RUNNING,
@@ -50,6 +51,8 @@ BUSY_MS = 5_000
 FILE_NAME = "pathmesh.db"
 CHECKED_BYTES = 16 * 1024 * 1024
 """Up to this size a file is checked as a whole when it is opened (some 10 ms)."""
+CACHED_PAGES = 64
+"""Enough for the ends of all tables. Little else is read again, and a cache that grows takes fresh memory at each commit."""
 _WRITE_VERSION = 18
 """Its place in the file's header."""
 _Result = TypeVar("_Result")
@@ -68,18 +71,20 @@ class Loaded:
 class Database:
     """The open file. Every method may raise UnavailableError with `database-…` codes; after one, nothing of that call was kept."""
 
-    def __init__(self, path: Path, engines: tuple[Engine, Engine], lock: IO[bytes], worker: Worker, reader: Reader) -> None:
+    def __init__(self, path: Path, engine: Engine, lock: IO[bytes], worker: Worker, reader: Reader) -> None:
         self.path = path
         self._reader = reader
-        self._engines = engines
-        self._durable, self._relaxed = (engine.connect() for engine in engines)
+        self._engine = engine
+        self._connection = engine.connect()
+        self._syncs = True
+        """Whether the connection is known to be at `synchronous=FULL`."""
         self._lock = lock
         self._worker = worker
-        self._insert_edits = str(insert(edits).compile(self._durable))
-        self._driver = cast(sqlite3.Connection, self._durable.connection.driver_connection)
+        self._insert_edits = str(insert(edits).compile(self._connection))
+        self._driver = cast(sqlite3.Connection, self._connection.connection.driver_connection)
         self._event_bounds: EventBounds | None = None
-        with self._durable.begin():
-            self._position = next_position(self._durable)
+        with self._connection.begin():
+            self._position = next_position(self._connection)
         row = upsert(health)
         self._save_stream = row.on_conflict_do_update(
             index_elements=[health.c.node], set_={"stream": row.excluded.stream, "saved_at": row.excluded.saved_at}
@@ -157,12 +162,12 @@ class Database:
         await self._run(self._begin_anew, facts, tuple(signed.raw for signed in log), tuple(forget))
 
     def _begin_anew(self, facts: Mapping[str, bytes], log: tuple[bytes, ...], forget: tuple[str, ...]) -> None:
-        with self._durable.begin():
+        with self._connection.begin():
             for table in (meta, edits, base, history, health):
-                self._durable.execute(delete(table))
-            self._durable.execute(delete(records).where(records.c.kind.in_(forget)))
-            self._durable.execute(self._put_meta, [{"name": name, "value": value} for name, value in facts.items()])
-            position = replace_log(self._durable, log)
+                self._connection.execute(delete(table))
+            self._connection.execute(delete(records).where(records.c.kind.in_(forget)))
+            self._connection.execute(self._put_meta, [{"name": name, "value": value} for name, value in facts.items()])
+            position = replace_log(self._connection, log)
         self._position = position
 
     async def load_records(self, kind: str) -> dict[str, bytes]:
@@ -192,33 +197,52 @@ class Database:
 
     def _mapped(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
         try:
+            if not self._syncs:
+                self._sync_again()
             return function(*arguments)
         except DatabaseError as fault:
             raise _unavailable(self.path, fault) from None
+        except sqlite3.Error as fault:
+            raise _unavailable(self.path, DatabaseError.instance(None, None, fault, sqlite3.Error)) from None
+
+    @contextmanager
+    def _relaxed(self) -> Iterator[None]:
+        """A transaction that does not wait for the disk. No other call runs until the connection does so again."""
+        self._syncs = False
+        self._driver.execute("PRAGMA synchronous = NORMAL")
+        with self._connection.begin():
+            yield
+        with suppress(sqlite3.Error):  # the next call tries again, and tells
+            self._sync_again()
+
+    def _sync_again(self) -> None:
+        self._driver.execute("PRAGMA synchronous = FULL")
+        self._syncs = True
 
     def _load(self) -> Loaded:
-        with self._durable.begin():
+        with self._connection.begin():
             return Loaded(
-                {row.name: row.value for row in self._durable.execute(select(meta))},
-                tuple(self._durable.execute(select(edits.c.raw).order_by(edits.c.position)).scalars()),
-                {row.node: row.stream for row in self._durable.execute(select(health))},
-                self._durable.execute(select(base.c.body)).scalar(),
+                {row.name: row.value for row in self._connection.execute(select(meta))},
+                tuple(self._connection.execute(select(edits.c.raw).order_by(edits.c.position)).scalars()),
+                {row.node: row.stream for row in self._connection.execute(select(health))},
+                self._connection.execute(select(base.c.body)).scalar(),
             )
 
     def _make_room(self) -> None:
-        with self._durable.begin():
+        with self._connection.begin():
             lengthen(self.path)
 
     def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
         """On the driver's own connection: every edit waits for this on every node, and SQLAlchemy would treble its processor time."""
         rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
-        try:
+        if len(rows) == 1 and not self._driver.in_transaction:  # one statement is a transaction by itself
+            reach("store.commit.before")
+            self._driver.execute(self._insert_edits, rows[0])
+        else:
             with self._driver:
                 self._driver.execute("BEGIN IMMEDIATE")
                 self._driver.executemany(self._insert_edits, rows)
                 reach("store.commit.before")
-        except sqlite3.Error as fault:
-            raise DatabaseError.instance(self._insert_edits, None, fault, sqlite3.Error) from None
         self._position += len(rows)
         durable_at = time.monotonic_ns()
         reach("store.commit.after")
@@ -226,12 +250,12 @@ class Database:
 
     def _rebase(self, body: bytes, gone: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
         position = self._position
-        with self._durable.begin():
-            write_base(self._durable, body)
+        with self._connection.begin():
+            write_base(self._connection, body)
             if log is None:
-                retire(self._durable, gone)
+                retire(self._connection, gone)
             else:
-                position = replace_log(self._durable, log)
+                position = replace_log(self._connection, log)
             reach("store.rebase.before")
         self._position = position
         reach("store.rebase.after")
@@ -240,50 +264,50 @@ class Database:
         if not rows:
             return
         bounds, self._event_bounds = self._event_bounds, None  # looked up anew if this fails
-        with self._relaxed.begin():
+        with self._relaxed():
             if bounds is None:
                 beginning = func.substr(events.c.body, 1, BEGINNING)
                 bounds = EventBounds(
-                    (row[0], row[1]) for row in self._relaxed.execute(select(events.c.cursor, beginning).order_by(events.c.cursor))
+                    (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, beginning).order_by(events.c.cursor))
                 )
-            self._relaxed.execute(insert(events), rows)
+            self._connection.execute(insert(events), rows)
             if gone := bounds.add((row["cursor"], row["body"]) for row in rows):
-                self._relaxed.execute(delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in gone])
+                self._connection.execute(delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in gone])
         self._event_bounds = bounds
 
     def _newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
         last = select(func.max(events.c.cursor)).scalar_subquery()
         query = select(events).where(events.c.cursor > last - span).order_by(events.c.cursor)
-        with self._relaxed.begin():
-            return [(row.cursor, row.at, row.body) for row in self._relaxed.execute(query)]
+        with self._connection.begin():
+            return [(row.cursor, row.at, row.body) for row in self._connection.execute(query)]
 
     def _save_streams(self, rows: list[dict[str, Any]], gone: tuple[str, ...]) -> None:
-        with self._relaxed.begin():
+        with self._relaxed():
             if rows:
-                self._relaxed.execute(self._save_stream, rows)
+                self._connection.execute(self._save_stream, rows)
             if gone:
-                self._relaxed.execute(delete(health).where(health.c.node.in_(gone)))
+                self._connection.execute(delete(health).where(health.c.node.in_(gone)))
 
     def _write(self, statement: Any, rows: list[dict[str, Any]]) -> None:
-        with self._durable.begin():
-            self._durable.execute(statement, rows)
+        with self._connection.begin():
+            self._connection.execute(statement, rows)
 
     def _load_records(self, kind: str) -> dict[str, bytes]:
-        with self._durable.begin():
-            return {row.id: row.value for row in self._durable.execute(select(records.c.id, records.c.value).where(records.c.kind == kind))}
+        with self._connection.begin():
+            return {
+                row.id: row.value for row in self._connection.execute(select(records.c.id, records.c.value).where(records.c.kind == kind))
+            }
 
     def _change_records(self, kind: str, put: dict[str, bytes], gone: tuple[str, ...]) -> None:
-        with self._durable.begin():
+        with self._connection.begin():
             if gone:
-                self._durable.execute(delete(records).where(records.c.kind == kind, records.c.id.in_(gone)))
+                self._connection.execute(delete(records).where(records.c.kind == kind, records.c.id.in_(gone)))
             if put:
-                self._durable.execute(self._put_record, [{"kind": kind, "id": name, "value": value} for name, value in put.items()])
+                self._connection.execute(self._put_record, [{"kind": kind, "id": name, "value": value} for name, value in put.items()])
 
     def _close(self) -> None:
-        for connection in (self._durable, self._relaxed):
-            connection.close()
-        for engine in self._engines:
-            engine.dispose()
+        self._connection.close()
+        self._engine.dispose()
         self._lock.close()
 
 
@@ -320,17 +344,16 @@ def lock_directory(state_dir: Path) -> IO[bytes]:
 
 def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) -> Database:
     path, lock = state_dir / FILE_NAME, lock_directory(state_dir)
-    engines = (_engine(path, "FULL", busy_ms), _engine(path, "NORMAL", busy_ms))
+    engine = _engine(path, busy_ms)
     try:
         _close_to_others(state_dir)
         _check_header(path)
-        bring_up_to_date(engines[0], path)
+        bring_up_to_date(engine, path)
         path.chmod(0o600)
-        _check(engines[0], path)
-        return cls(path, engines, lock, worker, Reader(path, busy_ms))
+        _check(engine, path)
+        return cls(path, engine, lock, worker, Reader(path, busy_ms))
     except BaseException as fault:
-        for engine in engines:
-            engine.dispose()
+        engine.dispose()
         lock.close()
         if isinstance(fault, DatabaseError):
             raise _unavailable(path, fault) from None
@@ -371,7 +394,7 @@ def _check(engine: Engine, path: Path) -> None:
         raise _corrupt(path, str(found))
 
 
-def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
+def _engine(path: Path, busy_ms: int) -> Engine:
     engine = create_engine(f"sqlite:///{path}", connect_args={"timeout": busy_ms / 1000, "check_same_thread": False})
 
     @event.listens_for(engine, "connect")
@@ -380,7 +403,8 @@ def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
         cursor = raw.cursor()
         cursor.execute(f"PRAGMA busy_timeout = {busy_ms}")
         cursor.execute("PRAGMA journal_mode = WAL")
-        cursor.execute(f"PRAGMA synchronous = {synchronous}")
+        cursor.execute("PRAGMA synchronous = FULL")
+        cursor.execute(f"PRAGMA cache_size = {CACHED_PAGES}")
         cursor.close()
 
     @event.listens_for(engine, "begin")
@@ -390,7 +414,7 @@ def _engine(path: Path, synchronous: str, busy_ms: int) -> Engine:
     return engine
 
 
-def _unavailable(path: Path, fault: DatabaseError) -> UnavailableError:
+def _unavailable(path: Path, fault: StatementError) -> UnavailableError:
     """The one place where the driver's errors become ours."""
     text = str(fault.orig)
     if isinstance(fault, IntegrityError):

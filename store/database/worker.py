@@ -3,7 +3,6 @@
 import asyncio
 import threading
 from collections.abc import Callable
-from contextlib import suppress
 from queue import SimpleQueue
 from typing import Any, TypeVar
 
@@ -46,8 +45,10 @@ def _carry_out(future: asyncio.Future[Any], function: Callable[..., Any], argume
         result = function(*arguments)
     except BaseException as fault:
         failure = fault
-    with suppress(RuntimeError):  # the loop is closed: nobody waits
+    try:
         future.get_loop().call_soon_threadsafe(_settle, future, result, failure)
+    except RuntimeError:  # the loop is closed: nobody waits
+        return
 
 
 def _settle(future: asyncio.Future[Any], result: Any, failure: BaseException | None) -> None:

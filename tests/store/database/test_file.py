@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlalchemy import Connection, create_engine, inspect
+from sqlalchemy import create_engine, inspect
 
 from store import limits
 from store.database import upgrade
@@ -232,12 +232,26 @@ def test_the_newest_migration_is_the_revision() -> None:
     assert ScriptDirectory.from_config(config).get_heads() == [REVISION]
 
 
-async def test_durability_settings(tmp_path: Path) -> None:
+async def test_only_health_and_events_do_not_wait_for_the_disk(tmp_path: Path, scribe: Any) -> None:
     async with opened(tmp_path) as database:
-        for connection, level in ((database._durable, 2), (database._relaxed, 1)):
-            assert await database._run(lambda c=connection: c.exec_driver_sql("PRAGMA synchronous").scalar()) == level
-            assert await database._run(lambda c=connection: c.exec_driver_sql("PRAGMA journal_mode").scalar()) == "wal"
-            await database._run(lambda c=connection: c.rollback())
+        driver, levels = database._driver, set[tuple[str, int]]()
+        assert driver.execute("PRAGMA journal_mode").fetchone() == ("wal",)
+        driver.create_function("note", 1, lambda table: levels.add((table, driver.execute("PRAGMA synchronous").fetchone()[0])))
+        for table in ("edits", "records", "health", "events"):
+            driver.execute(f"CREATE TEMP TRIGGER on_{table} BEFORE INSERT ON {table} BEGIN SELECT note('{table}'); END")
+        for number in range(3):
+            await database.save_streams({"n1": b"one"}, (), 1.5)
+            await database.commit_edits([scribe.founding(f"a{number}")])
+            await database.append_events([(number, 1.5, b"{}")])
+            await database.change_records("journal", {"a": b"1"})
+            with pytest.raises(UnavailableError):
+                await database.append_events([(number, 1.5, b"{}")])
+            await database.commit_edits([scribe.founding(f"b{number}"), scribe.founding(f"c{number}")])
+        driver.set_authorizer(lambda _, *what: sqlite3.SQLITE_DENY if what[:2] == ("synchronous", "FULL") else sqlite3.SQLITE_OK)
+        await database.save_streams({"n1": b"one"}, (), 1.5)
+        with pytest.raises(UnavailableError):
+            await database.commit_edits([scribe.founding("n1")])
+        assert levels == {("edits", 2), ("records", 2), ("health", 1), ("events", 1)}
 
 
 async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) -> None:
@@ -254,10 +268,10 @@ async def test_a_transaction_owns_the_file_from_its_beginning(tmp_path: Path) ->
         return "not locked"
 
     async with opened(tmp_path) as database:
-        for connection in (database._durable, database._relaxed):
+        for transaction in (database._connection.begin, database._relaxed):
 
-            def begin(connection: Connection = connection) -> str:
-                with connection.begin():
+            def begin(transaction: Any = transaction) -> str:
+                with transaction():
                     return compete()
 
             assert await database._run(begin) == "SQLITE_BUSY"
@@ -345,9 +359,9 @@ async def test_a_full_disk_is_a_clear_error_and_reading_goes_on(tmp_path: Path, 
     first, large = scribe.founding("n1"), scribe.edit("n2", {"overrides": {"text": "x" * 500_000}})
     async with opened(tmp_path) as database:
         await database.commit_edits([first])
-        pages = await database._run(lambda: database._durable.exec_driver_sql("PRAGMA page_count").scalar())
-        await database._run(lambda: database._durable.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 8}").scalar())
-        await database._run(database._durable.rollback)
+        pages = await database._run(lambda: database._connection.exec_driver_sql("PRAGMA page_count").scalar())
+        await database._run(lambda: database._connection.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 8}").scalar())
+        await database._run(database._connection.rollback)
         with pytest.raises(UnavailableError) as caught:
             await database.commit_edits([large])
         assert caught.value.code == "disk-full"
@@ -491,9 +505,9 @@ async def test_a_rebase_that_fails_leaves_all_as_it_was(tmp_path: Path, scribe: 
         await database.commit_edits(edits)
         await database.rebase(b"first", [edits[0].dot])
         before = await database.load()
-        pages = await database._run(lambda: database._durable.exec_driver_sql("PRAGMA page_count").scalar())
-        await database._run(lambda: database._durable.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 4}").scalar())
-        await database._run(database._durable.rollback)
+        pages = await database._run(lambda: database._connection.exec_driver_sql("PRAGMA page_count").scalar())
+        await database._run(lambda: database._connection.exec_driver_sql(f"PRAGMA max_page_count = {int(pages or 0) + 4}").scalar())
+        await database._run(database._connection.rollback)
         for arguments in ((b"x" * 200_000, [edits[1].dot]), (b"x" * 200_000, (), raws(edits[2:]))):
             with pytest.raises(UnavailableError) as caught:
                 await database.rebase(*arguments)
