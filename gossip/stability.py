@@ -7,7 +7,7 @@ what is stable. A member that left or was retired counts until everybody else kn
 """
 
 import hashlib
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
@@ -35,11 +35,19 @@ class Clocks:
 
     def __init__(self, clock: Vector) -> None:
         self.own: Vector = {}
-        self.hash = b""
+        self._hash = b""
+        self._unhashed: deque[Vector] = deque(maxlen=limit("past_clocks"))
+        """Own clocks since a hash was last needed."""
         self._past: OrderedDict[bytes, Vector] = OrderedDict()
         self._known: dict[Actor, Vector] = {}
         """By identity actor: who comes under a name that was used before begins anew."""
         self.advance(clock)
+
+    @property
+    def hash(self) -> bytes:
+        """The `clock_hash` of this node's clock."""
+        self._catch_up()
+        return self._hash
 
     @property
     def tag(self) -> bytes:
@@ -49,10 +57,16 @@ class Clocks:
     def advance(self, clock: Vector) -> None:
         """This node's own committed clock is now this one."""
         self.own = dict(clock)
-        self.hash = clock_hash(self.own)
-        self._past[self.tag] = self.own
-        while len(self._past) > limit("past_clocks"):
-            self._past.popitem(last=False)
+        if not self._unhashed or self._unhashed[-1] != self.own:
+            self._unhashed.append(self.own)
+
+    def _catch_up(self) -> None:
+        while self._unhashed:
+            clock = self._unhashed.popleft()
+            self._hash = clock_hash(clock)
+            self._past[self._hash[:TAG_BYTES]] = clock
+            if len(self._past) > limit("past_clocks"):
+                self._past.popitem(last=False)
 
     def told(self, member: Actor, clock: Vector) -> Vector | None:
         """The member itself showed its clock. Returns the one that it had before, if that went further: the member has lost edits."""
@@ -66,6 +80,7 @@ class Clocks:
 
     def tagged(self, member: Actor, tag: bytes) -> None:
         """A beat of the member names its clock: known if this node has had the same."""
+        self._catch_up()
         clock = self._past.get(tag)
         if clock is not None:
             self._known[member] = clock

@@ -7,6 +7,7 @@ own edits. What another member passes on has been through that there, and others
 import math
 from collections import deque
 from collections.abc import Iterable
+from operator import methodcaller
 
 from store.limits import KIB, limit
 from store.replica.edits import RESOLVE, Edit, SignedEdit
@@ -18,6 +19,7 @@ from store.replica.succession import VOTE_BYTES
 UNIT_BYTES = 8 * KIB
 SPARE = 8
 """What is left of an allowance whatever others pass on: a node that catches up gets the edits of years at once."""
+_is_of_members = methodcaller("startswith", (MEMBER_PREFIX, "cluster/"))
 
 
 def share(role: Role, kind: str, *, members_only: bool) -> float:
@@ -31,7 +33,7 @@ def share(role: Role, kind: str, *, members_only: bool) -> float:
 
 def of_members(keys: Iterable[str]) -> bool:
     """Whether all these keys are of members, or of the cluster itself."""
-    return all(key.startswith((MEMBER_PREFIX, "cluster/")) for key in keys)
+    return all(map(_is_of_members, keys))
 
 
 def share_of(replica: Replica, signed: SignedEdit) -> float:

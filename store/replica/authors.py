@@ -192,7 +192,8 @@ class Authors:
             found = self.known.get(member.actor, ())
             if not any(covers(edit.context, a.by) or a.by == edit.dot for a in found):
                 self._admit(member.actor, (*found, _author(member, edit)))
-        self.recall(edit)
+        if members or LEVEL_KEY in edit.changes:
+            self.recall(edit)
         return members
 
     def recall(self, edit: Edit) -> None:

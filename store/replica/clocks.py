@@ -41,7 +41,10 @@ def covers(vector: Vector, dot: Dot) -> bool:
 
 def dominates(left: Vector, right: Vector) -> bool:
     """Whether `left` has seen all that `right` has seen (equal vectors dominate each other)."""
-    return all(left.get(actor, 0) >= counter for actor, counter in right.items())
+    for actor, counter in right.items():  # noqa: SIM110 - asked several times for each edit; a generator takes twice as long
+        if left.get(actor, 0) < counter:
+            return False
+    return True
 
 
 def join(left: Vector, right: Vector) -> dict[Actor, int]:

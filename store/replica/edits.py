@@ -6,6 +6,7 @@ re-encodes it, so fields that this version does not know survive, and the signat
 
 import hashlib
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Annotated
 
 import msgspec
@@ -37,6 +38,7 @@ class EditError(ValueError):
     """The bytes are not an edit, or one beyond the limits. The text says what is wrong, never who sent it."""
 
 
+@lru_cache(maxsize=256)
 def session_actor(identity: Actor, nonce: bytes) -> Actor:
     """The actor under which one life of a process writes: nobody but the owner of `identity` can sign for it, no other life uses it.
 

@@ -21,7 +21,7 @@ from typing import NamedTuple
 import msgspec
 
 from store.document import Options, in_document, is_config_key
-from store.replica.clocks import Actor, Dot, Vector, covers
+from store.replica.clocks import Actor, Dot, Vector, covers, dominates
 from store.replica.edits import CHANGE, Edit
 from store.replica.level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
 
@@ -67,6 +67,8 @@ def in_force(key: str, siblings: Iterable[Sibling], level: int) -> Sibling | Non
 
 
 _HASH_MODULUS = 2**256
+_UNWEIGHED = 16
+"""So many keys may wait to be hashed until somebody asks for the hash."""
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 _dot = attrgetter("dot")
 
@@ -106,7 +108,7 @@ class Fold:
     siblings is not in the map; `level` is the greatest that an edit has written.
     """
 
-    __slots__ = ("_hash", "_moved", "_siblings", "_values", "_weights", "_winners", "clock", "lamport", "level")
+    __slots__ = ("_hash", "_moved", "_siblings", "_unweighed", "_values", "_weights", "_winners", "clock", "lamport", "level")
 
     def __init__(
         self, clock: Vector | None = None, siblings: Mapping[str, Siblings] | None = None, lamport: int = 0, level: int = FIRST
@@ -118,6 +120,8 @@ class Fold:
         self._weights: dict[str, int] = {}
         """What each key adds to the hash."""
         self._hash = 0
+        self._unweighed: set[str] = set()
+        """The keys whose weight is still that of earlier siblings."""
         self._values: dict[str, Counter[bytes]] = {}
         """Of the keys with several siblings, how many have each value."""
         self._winners: Winners | None = None
@@ -129,16 +133,27 @@ class Fold:
     def put(self, key: str, siblings: Siblings) -> None:
         """Let these be all siblings of the key, sorted by dot."""
         self._siblings[key] = siblings
-        self._weigh(key, _key_weight(key, siblings))
+        self._unweighed.add(key)
+        self._move(key)
         self._values.pop(key, None)
         if len(siblings) > 1:
             self._values[key] = Counter(map(_value_hash, siblings))
         elif not siblings:
-            del self._siblings[key], self._weights[key]
+            del self._siblings[key]
+        if len(self._unweighed) > _UNWEIGHED:
+            self._catch_up()
+
+    def _catch_up(self) -> None:
+        for key in self._unweighed:
+            self._weigh(key, _key_weight(key, self.siblings(key)))
+        self._unweighed.clear()
 
     def _weigh(self, key: str, weight: int) -> None:
-        self._hash = (self._hash - self._weights.get(key, 0) + weight) % _HASH_MODULUS
-        self._weights[key] = weight
+        self._hash = (self._hash - self._weights.pop(key, 0) + weight) % _HASH_MODULUS
+        if weight:
+            self._weights[key] = weight
+
+    def _move(self, key: str) -> None:
         if self._winners is not None:
             self._moved[key] = None
             if len(self._moved) > len(self._siblings):
@@ -147,11 +162,16 @@ class Fold:
     def _write(self, edit: Edit, key: str, new: Sibling) -> None:
         """Costs what it replaces, not what stands beside it."""
         found = list(self._siblings.get(key, ()))
+        if not found or (len(found) == 1 and replaces(edit, key, found[0].dot)):
+            self.put(key, (new,))
+            return
         gone = [found.pop(place) for place in reversed(replaced(edit, key, found))]
         insort(found, new, key=_dot)
         if len(found) <= 2:
             self.put(key, tuple(found))
             return
+        self._catch_up()
+        self._move(key)
         self._siblings[key], values = tuple(found), self._values[key]
         self._weigh(key, self._weights[key] + _weight(key, new) - sum(_weight(key, s) for s in gone))
         values[_value_hash(new)] += 1
@@ -162,7 +182,7 @@ class Fold:
 
     def deliverable(self, edit: Edit) -> bool:
         """Whether all that the edit depends on has been applied."""
-        return all(self.clock.get(actor, 0) >= counter for actor, counter in edit.context.items())
+        return dominates(self.clock, edit.context)
 
     def apply(self, edit: Edit, *, void: bool = False, signer: str = "") -> tuple[str, ...]:
         """Take one deliverable edit; returns the keys of which siblings or winner changed (none for an edit that was seen before).
@@ -180,6 +200,8 @@ class Fold:
             return ()
         for key in edit.changes:
             self._write(edit, key, sibling(edit, key, signer))
+        if LEVEL_KEY not in edit.changes:
+            return tuple(edit.changes)
         level = read_level(edit.changes.get(LEVEL_KEY))
         moved = self.moved_by(level)
         self.level = max(self.level, level)
@@ -196,13 +218,13 @@ class Fold:
         found = self._siblings.get(key, ())
         if _live(found) or not found:
             raise ValueError(f"{key}: not a deletion that stands alone")
-        del self._siblings[key], self._weights[key]
+        del self._siblings[key]
 
     def copy(self) -> "Fold":
         """Another fold in the same state."""
         copy = Fold.__new__(Fold)
         copy.clock, copy.lamport, copy.level = dict(self.clock), self.lamport, self.level
-        copy._siblings, copy._weights = dict(self._siblings), dict(self._weights)
+        copy._siblings, copy._weights, copy._unweighed = dict(self._siblings), dict(self._weights), set(self._unweighed)
         copy._hash, copy._values = self._hash, {key: values.copy() for key, values in self._values.items()}
         copy._winners, copy._moved = self._winners, dict(self._moved)
         return copy
@@ -214,6 +236,7 @@ class Fold:
         A sum over `(key, dot, SHA-256 of the value)`, so that it moves at the cost of what changed. A deletion that stands alone counts as
         nothing, so forgetting it changes no hash.
         """
+        self._catch_up()
         return self._hash.to_bytes(32, "big")
 
     def __iter__(self) -> Iterator[str]:

@@ -22,10 +22,7 @@ class LogEntry(NamedTuple):
 
 
 _position = attrgetter("position")
-
-
-def _counter(entry: LogEntry) -> int:
-    return entry.dot.counter
+_counter = attrgetter("dot.counter")
 
 
 class EditLog:
@@ -72,7 +69,9 @@ class EditLog:
 
     def entry(self, dot: Dot) -> LogEntry | None:
         """One kept edit; None if it is not here."""
-        lane = self._lanes.get(dot.actor, [])
+        lane = self._lanes.get(dot.actor)
+        if not lane or lane[-1].dot.counter < dot.counter:
+            return None
         place = bisect_right(lane, dot.counter, key=_counter) - 1
         return lane[place] if place >= 0 and lane[place].dot == dot else None
 

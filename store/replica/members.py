@@ -132,10 +132,11 @@ def read_member(name: str, value: Options) -> Member | None:
 
 def registered(changes: Mapping[str, Options | None]) -> list[Member]:
     """The members that the changes register, whatever their state."""
-    found = (
-        read_member(key.removeprefix(MEMBER_PREFIX), v) for key, v in changes.items() if v is not None and key.startswith(MEMBER_PREFIX)
-    )
-    return [member for member in found if member is not None]
+    found = []
+    for key, value in changes.items():
+        if value is not None and key.startswith(MEMBER_PREFIX) and (member := read_member(key.removeprefix(MEMBER_PREFIX), value)):
+            found.append(member)
+    return found
 
 
 def fold_member(

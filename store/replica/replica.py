@@ -174,8 +174,12 @@ class Replica:
 
     def signer(self, signed: SignedEdit) -> bytes | None:
         """The key that made the signature, among those that the edit's owner was admitted with; None if it was none of them."""
-        keys = {author.signing_key for author in self._authors.known.get(signed.edit.owner, ())}
-        return next((key for key in keys if self.verify(key, signed.body, signed.signature)), None)
+        tried = set()
+        for author in self._authors.known.get(signed.edit.owner, ()):
+            if author.signing_key not in tried and self.verify(author.signing_key, signed.body, signed.signature):
+                return author.signing_key
+            tried.add(author.signing_key)
+        return None
 
     def commit(self, *batch: SignedEdit) -> set[str]:
         """Take edits that were admitted as READY and are durable, in order; returns the keys of which siblings or winner changed.
@@ -251,7 +255,7 @@ class Replica:
         if fell is not None:
             self._fallen[dot] = fell
             changed = (CONFIRMED_KEY, *(MEMBER_PREFIX + member.name for member in members))
-        if any(end.evicts or (end.cuts and self._wrote_beside(edit)) for end in trust.ends[ends:]):
+        if len(trust.ends) > ends and any(end.evicts or (end.cuts and self._wrote_beside(edit)) for end in trust.ends[ends:]):
             changed = (*changed, *self._judge_anew())
         return changed
 
