@@ -37,6 +37,10 @@ ANSWER_SECONDS = 1.0
 """For the daemon's word that it is too busy to come through."""
 _WORDS = 4096
 """No refusal has more characters."""
+PIECE_BYTES = 64 * 1024
+"""A longer answer is compared with the one before while it comes: fresh memory for megabytes costs more than reading them."""
+KEPT_ANSWERS = 4
+"""The maps, their sizes, the paths and the configuration; their readers hold these texts anyway."""
 TRIES = 2
 """How often a question is asked that nobody answered in time."""
 
@@ -116,6 +120,7 @@ class MultipathdClient:
         self._timeout = timeout
         self._busy_for = busy_for
         self._listener = Listener(socket)
+        self._answers: dict[bytes, str] = {}
 
     @property
     def timeout(self) -> float:
@@ -149,7 +154,7 @@ class MultipathdClient:
                 failure = DaemonGarbage(f"multipathd closed the connection inside its answer to `{command}` ({self.socket})")
         raise failure
 
-    async def _once(self, request: bytes) -> bytearray:
+    async def _once(self, request: bytes) -> str:
         if self._listener.stopped():
             raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
         async with asyncio.timeout(self.timeout):
@@ -162,13 +167,19 @@ class MultipathdClient:
             except OSError as error:
                 raise self._refused(error) from error
             try:
-                return await _converse(connection, request)
+                return self._kept(request, await _converse(connection, request, self._answers.get(request, "")))
             except OSError as error:
                 if isinstance(error, TimeoutError):
                     raise
                 raise _Interrupted from error
             finally:
                 connection.close()
+
+    def _kept(self, request: bytes, text: str) -> str:
+        self._answers.pop(request, None)
+        if len(text) > PIECE_BYTES and text.isascii():
+            self._answers = dict([*self._answers.items(), (request, text)][-KEPT_ANSWERS:])
+        return text
 
     def _refused(self, error: OSError) -> MultipathdError:
         if self.program.exists():
@@ -203,18 +214,31 @@ def _check_listener(connection: sockets.socket) -> None:
         raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
 
 
-async def _converse(connection: sockets.socket, request: bytes) -> bytearray:
+async def _converse(connection: sockets.socket, request: bytes, known: str) -> str:
+    """The text before the answer's first NUL, as the tools' own client reads it: `known` itself, which is ASCII, if it is the same."""
     connection.sendall(_LENGTH.pack(len(request) + 1) + request + b"\0")  # the buffer of a new connection has room for any command
     (length,) = _LENGTH.unpack(await _received(connection, _LENGTH.size))
     if not 0 < length <= MAX_REPLY_BYTES:
         raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
-    return await _received(connection, length)
+    begun = b""
+    if length == len(known) + 1:
+        for at in range(0, length, PIECE_BYTES):
+            piece = await _received(connection, min(PIECE_BYTES, length - at))
+            if piece != known[at : at + len(piece)].encode().ljust(len(piece), b"\0"):
+                begun = known[:at].encode() + piece
+                break
+        else:
+            return known
+    reply = await _received(connection, length, begun)
+    end = reply.find(0)
+    return str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
 
 
-async def _received(connection: sockets.socket, length: int) -> bytearray:
-    """Exactly so many bytes. A stream of asyncio would cost more than the question, and copy a long answer thrice."""
+async def _received(connection: sockets.socket, length: int, begun: bytes = b"") -> bytearray:
+    """Exactly so many bytes, with those that came already. A stream of asyncio would cost more than the question, and copy thrice."""
     data = bytearray(length)
-    rest = memoryview(data)
+    data[: len(begun)] = begun
+    rest = memoryview(data)[len(begun) :]
     while rest:
         try:
             count = connection.recv_into(rest)
@@ -226,10 +250,8 @@ async def _received(connection: sockets.socket, length: int) -> bytearray:
     return data
 
 
-def _checked(command: str, reply: bytearray) -> str:
-    """The text before the first NUL, as the tools' own client reads it; the daemon's plain error words become errors."""
-    end = reply.find(0)
-    text = str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
+def _checked(command: str, text: str) -> str:
+    """The daemon's plain error words become errors."""
     word = text[:_WORDS].strip()
     if word in ("timeout", "fail\ntimeout"):
         raise DaemonTimeout(f"multipathd was too busy to answer `{command}`")

@@ -17,6 +17,7 @@ import pytest
 import uvloop
 
 from apply.multipathd.client import (
+    KEPT_ANSWERS,
     MAX_COMMAND_BYTES,
     MAX_REPLY_BYTES,
     QUEUE_FULL_SECONDS,
@@ -292,3 +293,24 @@ async def test_another_user_at_the_socket_is_neither_asked_nor_believed(tmp_path
         assert not installed or f"process {other.pid} of user 65534" in caught.value.message
         with listener.accept()[0] as connection:
             assert connection.recv(100) == b""
+
+
+@pytest.mark.parametrize("usual", [b"abcdefg\0", b"abcdefgh\0", b"abcdefghij\0", b"a\xffcdefgh\0"])
+async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, usual: bytes) -> None:
+    monkeypatch.setattr("apply.multipathd.client.PIECE_BYTES", 4)
+    asking, sent = client(tmp_path), [b""]
+
+    async def answer(data: bytes, command: str = "show") -> str:
+        sent[0] = data
+        return await asking.ask(command)
+
+    async with server(Path(asking.socket), lambda *talk: sends(sent[0])(*talk)):
+        others = [usual[:at] + byte + usual[at + 1 :] for at in range(len(usual)) for byte in (b"", b"x", b"\0", b"\xc3")]
+        for body in (each for other in others for each in (usual, other)):
+            assert await answer(frame(body)) == body.partition(b"\0")[0].decode(errors="replace")
+        assert (await answer(frame(usual)) is await answer(frame(usual))) == usual.isascii()
+        with pytest.raises(DaemonGarbage):
+            await answer(frame(usual)[:-1])
+        for number in range(KEPT_ANSWERS + 1):
+            await answer(frame(usual), f"show {number}")
+        assert len(asking._answers) <= KEPT_ANSWERS
