@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping
 import msgspec
 
 from agent.picture.config_view import ConfigView
-from store.document import Document
+from store.document import Document, differing
 from store.records import Records
 
 _KIND = "in-effect"
@@ -32,8 +32,8 @@ class SectionsInEffect:
             put, gone = dict(_encoded(config, config.document).items() - stored.items()), stored.keys() - config.document.keys() - {_DIGEST}
         else:
             document, order = before
-            moved = [key for key, value in config.document.items() if document.get(key) != value or order[key] != config.order[key]]
-            put, gone = _encoded(config, moved), document.keys() - config.document.keys()
+            moved = differing(document, config.document) | differing(order, config.order)
+            put, gone = _encoded(config, moved & config.document.keys()), (moved & document.keys()).difference(config.document)
         if put or gone:
             await self._records.change(_KIND, put, gone)
         self._noted, self._digest = (config.document, config.order), config.apply_digest

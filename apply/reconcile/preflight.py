@@ -121,12 +121,9 @@ def renamed_luns(names: Mapping[str, str], known: Collection[str], live: Live, n
     `names` are the wanted names by WWID, `known` the LUNs of our verified files. A name that somebody's own file gives stays, unless we
     give another one; those that we merely `noted` are nobody's.
     """
-    given = {wwid for wwid, values in live.luns.items() if "alias" in values and wwid not in noted}
-    return {
-        wwid: live.names[wwid]
-        for wwid, name in sorted(live.named_otherwise(names).items())
-        if wwid not in known and not (name == wwid and wwid in given)
-    }
+    others = live.named_otherwise(names)
+    given = {wwid for wwid in others if "alias" in live.luns.get(wwid, {}) and wwid not in noted}
+    return {wwid: live.names[wwid] for wwid, name in sorted(others.items()) if wwid not in known and not (name == wwid and wwid in given)}
 
 
 def renamed_in_use(wwid: str, present: str, wanted: str, use: str) -> ApplyError:

@@ -134,8 +134,11 @@ class Steps:
         await self._daemon.tell()
         await self._daemon.idle()
 
-    async def read_back(self, attempt: Attempt, *, patience: float = 1.0) -> Findings:
-        """What the daemon made of the wanted files, once it is right or the time to settle (times `patience`) is over."""
+    async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: Live | None = None) -> Findings:
+        """What the daemon made of the wanted files, once it is right or the time to settle (times `patience`) is over.
+
+        `untouched` is a reading of this attempt since which nothing was written or told: if all is right in it, it is not asked again.
+        """
         rendered = attempt.desired.rendered
         wanted = Wanted(
             main=rendered.main,
@@ -147,6 +150,8 @@ class Steps:
             local_files=self._paths.later_files(),
             others=_kept_names(attempt),
         )
+        if untouched is not None and not (findings := verify(wanted, untouched)).errors:
+            return findings
         return await self._daemon.settled(lambda live: verify(wanted, live), lambda found: not found.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------

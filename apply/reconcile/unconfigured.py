@@ -94,7 +94,7 @@ def affected_maps(live: Live, managed: Collection[str], allowed_after: Collectio
     """
     effective = live.config.merged("defaults")
     others = {wwid: name for wwid, name in live.names.items() if wwid not in managed}
-    named = _aliases(live)
+    named = _aliases(live) if others else {}
     renamed = {wwid: name for wwid, name in others.items() if friendly(effective) and name != wwid and wwid not in named}
     strict = effective.get("find_multipaths") == "strict"
     return renamed, {wwid: name for wwid, name in others.items() if not strict and wwid not in allowed_after}

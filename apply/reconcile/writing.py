@@ -46,7 +46,7 @@ class Writing:
         It may have read that file already: a name that it had given to another map is not free to it at the same time.
         """
         await self._ownership.named(attempt.remembered.owned, attempt.names)
-        findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE)
+        findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
         fingerprint = self._paths.fingerprint()
         if findings.errors and fingerprint != attempt.remembered.committed.fingerprint:
             await self._maps.note(attempt)

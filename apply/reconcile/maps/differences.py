@@ -5,6 +5,7 @@ Pure. What multipathd changes by itself is no difference: retries that ran out, 
 
 from collections.abc import Iterator, Mapping
 
+from apply.by_key import ByKey
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
 from apply.multipathd.topology import QUEUE, Live, Map
@@ -21,12 +22,12 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
 
     A value that the daemon has not taken over from our file is told of by `verify`. A suspended map is just being loaded.
     """
-    blocks, found = live.luns, {}
+    blocks, left, found = live.luns, _left_queueing(live.maps), {}
     for wwid, wanted in main.luns.items():
+        if _COMPARED.isdisjoint(wanted) and not left.get(wwid):
+            continue
         each = live.maps.get(wwid)
         if each is None or each.dm_st == "suspend" or not each.path_groups:
-            continue
-        if _COMPARED.isdisjoint(wanted) and not left_queueing(each):
             continue
         effective = blocks.get(wwid, {})
         taken = (
@@ -41,6 +42,9 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
 def left_queueing(found: Map) -> bool:
     """Whether a map keeps I/O back without a path though nothing chooses that for it: multipathd leaves it so when the option goes."""
     return found.queueing == "-" and found.queues
+
+
+_left_queueing = ByKey(left_queueing)
 
 
 def waits_for_a_path(name: str) -> str:

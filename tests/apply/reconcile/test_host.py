@@ -176,7 +176,7 @@ async def test_from_nothing_to_in_sync_and_idempotent(host: Host) -> None:
         before = {path: path.stat().st_mtime_ns for path in host.etc.rglob("*")}
         again = await host.converge(FIRST)
         assert (again.state, again.changed, again.at) == (ApplyState.IN_SYNC, False, outcome.at)
-        assert host.reconfigures == 0
+        assert (host.reconfigures, host.asked.count("show maps json")) == (0, 1)
         assert host.points == []
         assert {path: path.stat().st_mtime_ns for path in host.etc.rglob("*")} == before
 
