@@ -58,7 +58,7 @@ async def may_write(client: Client, admin_group: str) -> bool:
 
 async def require_writer(request: Request, admin_group: str) -> Client:
     """The client, if it may write; PathmeshError `forbidden` (403) if not, UnavailableError `names-unavailable` if that cannot be told."""
-    client: Client = request.state.client
+    client: Client = request.scope["state"]["client"]
     if await may_write(client, admin_group):
         return client
     raise PathmeshError(

@@ -41,7 +41,7 @@ class People:
                 return
             del self._users[idle]
         now = self._clock()
-        user = self._users.setdefault(uid, _User(str(uid), now))
+        user = self._users.get(uid) or self._users.setdefault(uid, _User(str(uid), now))
         if user.due is not None and user.due <= now:
             user.due = None
             try:

@@ -39,7 +39,7 @@ from agent.api.operations import (
     trust,
     web,
 )
-from agent.api.requests import check_no_body, check_query, json_response, with_plain_query
+from agent.api.requests import ApiRequest, check_no_body, check_query, decoder_of, json_response, with_plain_query
 from agent.api.routes import Access, Operation
 from agent.node import Node
 from store.errors import PathmeshError
@@ -81,6 +81,8 @@ def make_app(node: Node) -> Starlette:
     by_path: dict[str, dict[str, Operation]] = {}
     for operation in OPERATIONS:
         by_path.setdefault(operation.path, {})[operation.method] = operation
+        if operation.digest and operation.body is not None:
+            decoder_of(operation.body)  # the first edit does not wait for it
     start = CatchingUp(lambda: is_caught_up(node.runner.engine))
     routes = [Route(_route(path), _Endpoint(node, operations, start), methods=list(operations)) for path, operations in by_path.items()]
     app = Starlette(exception_handlers={PathmeshError: pathmesh_error, HTTPException: http_error, Exception: unforeseen})
@@ -123,7 +125,7 @@ class _Endpoint:
         self._start = start
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        request = Request(with_plain_query(scope), receive, send)
+        request = ApiRequest(with_plain_query(scope), receive, send)
         operation = self._operations["GET" if request.method == "HEAD" else request.method]
         check_query(request, operation.query)
         if operation.access is Access.READ:

@@ -20,6 +20,7 @@ class PatientProtocol(HttpToolsProtocol):
 
     _owed: asyncio.TimerHandle | None = None
     """Runs while the client owes a head, or the rest of a request that was answered already."""
+    _in_head = False
     _unread = 0
     """Bytes that came and are not of a body, since a request was whole."""
 
@@ -38,15 +39,18 @@ class PatientProtocol(HttpToolsProtocol):
         if self._unread > limit("request_head_bytes"):
             self.transport.abort()
             return
+        if self._in_head:  # most heads come whole, and need no timer
+            self._expect_rest()
         cycle = cast(RequestResponseCycle | None, self.cycle)  # None until the first head is complete
         if cycle is None or cycle.response_complete or cycle.more_body:
             self._limit_waiting()
 
     def on_message_begin(self) -> None:
         super().on_message_begin()
-        self._expect_rest()
+        self._in_head = True
 
     def on_headers_complete(self) -> None:
+        self._in_head = False
         self._have_rest()
         super().on_headers_complete()
 

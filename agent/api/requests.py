@@ -5,11 +5,13 @@ import re
 from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from typing import Annotated, Any, TypeVar
+from functools import cache
+from typing import Annotated, Any, TypeVar, cast
 from urllib.parse import parse_qsl, urlencode
 
 import msgspec
 from msgspec import Meta
+from starlette.datastructures import QueryParams
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Scope
@@ -25,6 +27,21 @@ _Body = TypeVar("_Body")
 Values = dict[str, str | int | bool]
 Reason = Annotated[str, Meta(max_length=4096)]
 _ETAG = re.compile(r'(?:W/)?"([0-9a-f]{64})"')
+_NO_QUERY = QueryParams()
+
+
+class ApiRequest(Request):
+    """A request that parses no query where there is none."""
+
+    @property
+    def query_params(self) -> QueryParams:
+        return super().query_params if self.scope["query_string"] else _NO_QUERY
+
+
+@cache
+def decoder_of(kind: type) -> msgspec.json.Decoder[Any]:
+    """What reads a JSON body of this type. Making it takes much longer than using it."""
+    return msgspec.json.Decoder(kind)
 
 
 async def body_bytes(request: Request, most: int) -> bytes:
@@ -49,7 +66,7 @@ async def body_as(request: Request, kind: type[_Body], *, most: int | None = Non
     _check_type(request, "application/json")
     data = (await body_bytes(request, most or limit("request_bytes"))).removeprefix(BOM_UTF8)
     try:
-        return msgspec.json.decode(data or b"{}", type=kind)
+        return cast(_Body, decoder_of(cast(type, kind)).decode(data or b"{}"))
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
         raise UsageError(f"the request's body: {fault_of(data, kind)}", code="malformed") from None
 
@@ -136,8 +153,8 @@ def digest_of(request: Request) -> str:
 
 def flag(request: Request, name: str) -> bool:
     """A query parameter that is true or false; absent = false."""
-    text = request.query_params.get(name)
-    return text is not None and _truth(name, text)
+    query = request.query_params
+    return name in query and _truth(name, query[name])
 
 
 def whole(request: Request, name: str, default: int, most: int, *, least: int = 1) -> int:

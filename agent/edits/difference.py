@@ -17,10 +17,10 @@ def difference(old: Text, new: Text, changed: Collection[str]) -> str:
     keys = config_keys(changed)
     same = [*_between(old, keys)]
     lines = [*unified(_pieces(old, keys, same), _pieces(new, keys, same), "config (now)", "config (after)")]
-    first, second = (document.get(OVERRIDES, {}).get("text", "").splitlines() for document in (old.document, new.document))
-    if first != second:
+    if OVERRIDES in changed:
+        first, second = (document.get(OVERRIDES, {}).get("text", "").splitlines() for document in (old.document, new.document))
         lines += unified_diff(first, second, "overrides (now)", "overrides (after)", lineterm="")
-    return "".join(f"{line}\n" for line in lines)
+    return "\n".join([*lines, ""])
 
 
 def _between(text: Text, keys: Sequence[str]) -> Iterator[list[str]]:
@@ -41,4 +41,4 @@ def _pieces(text: Text, keys: Sequence[str], between: Sequence[list[str]]) -> li
 
 
 def _lines(sections: Sequence[str]) -> list[str]:
-    return for_people("".join(sections)).split("\n")[:-1]
+    return for_people("".join(sections)).split("\n")[:-1] if sections else []

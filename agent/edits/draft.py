@@ -18,7 +18,7 @@ from apply.config.parts import Indivisible, edit_bytes, in_parts
 from apply.config.shared_models import Build, SharedModels
 from apply.config.sightings import NOBODY, Hosts
 from apply.config.unseen import nobody_sees
-from apply.config.validate import canonical, check_edit, check_excerpt, enough_to_check
+from apply.config.validate import canonical, check_edit, check_excerpt, enough_to_check, refused
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS
@@ -108,8 +108,9 @@ def small_draft(before: Document, order: Order, changes: Changes, known: Known, 
     if part is None or edit_bytes(changes) > limit("edit_bytes") // 8:  # the rest holds the longest context and reason
         return None
     problems = (*check_excerpt(part, known.hosts), *_of_portals(before, after, changes, known))
-    found = Draft(changes, after, _as_stored(problems) if stored else problems, (), part)
-    return found if found.errors or not changes else replace(found, parts=(changes,))
+    if stored:
+        problems = _as_stored(problems)
+    return Draft(changes, after, problems, (changes,) if changes and not refused([*problems]) else (), part)
 
 
 def _left(before: Document, changes: Changes, *, whole: bool = False) -> Changes:
@@ -126,7 +127,7 @@ def _as_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
 def outcome(before: Document, made: Draft, known: Known) -> Outcome:
     """What comes of a draft."""
     _, expected = expected_nodes(made.excerpt.new if made.excerpt else known.models(made.after, {}), known.members)
-    old, new = (known.texts.by_section(document) for document in (before, made.after))
+    old, new = map(known.texts.by_section, (before, made.after))
     had = {key: before[key] for key in made.changes if key in before}
     return Outcome(
         text_digest(new.whole),

@@ -129,6 +129,8 @@ def _lun(lun: Lun, model: Model) -> Iterator[Problem]:
 
 def _section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
     """Advice about what may stand in `defaults` and in a LUN's section alike."""
+    if not own:
+        return
     effective = {**defaults, **own}
     prio = effective.get("prio", "alua")
     by_tpg = effective.get("path_grouping_policy") == "group_by_tpg"

@@ -78,7 +78,6 @@ def check_excerpt(part: Excerpt, hosts: Hosts) -> list[Problem]:
 def _brought_in(before: Document, after: Document, old: Model, new: Model, hosts: Hosts, beyond: list[Problem]) -> list[Problem]:
     """`beyond` are the problems with the bounds of the whole."""
     for_all = (old.defaults, old.overrides) != (new.defaults, new.overrides)
-    known = {*old.problems, *_advice(old, hosts, of_defaults=for_all)}
     found = [
         *(_told_by_removal(problem, before, after) for problem in new.problems if problem.code != OVERRIDES_ACCESS),
         *(overrides_text.check_new(new.overrides) if new.overrides != old.overrides else ()),
@@ -87,6 +86,9 @@ def _brought_in(before: Document, after: Document, old: Model, new: Model, hosts
         *beyond,
     ]
     found += [*_advice(new, hosts, of_defaults=for_all), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
+    if not found:
+        return []
+    known = {*old.problems, *_advice(old, hosts, of_defaults=for_all)}
     return [
         replace(problem, severity=Severity.ERROR) if problem.code in _UNKNOWN else detection.refused(problem, before, after)
         for problem in dict.fromkeys(found)

@@ -5,6 +5,7 @@ A WWID is the exact string that multipathd shows as a map's `uuid`, case include
 
 import re
 from dataclasses import dataclass
+from functools import lru_cache
 
 from apply.options.problems import shown
 from apply.options.values import WWID
@@ -35,6 +36,7 @@ def read_wwid(text: str) -> str:
     return check_wwid(found.wwids[0])
 
 
+@lru_cache(maxsize=256)
 def check_wwid(text: str) -> str:
     """`text` itself if a section can have it as its WWID; raises UsageError, with the WWID that was probably meant as its hint.
 
@@ -59,7 +61,7 @@ def _bad_wwid(text: str, why: str, instead: tuple[str, ...]) -> UsageError:
 
 def _is_other_notation(text: str) -> bool:
     """Whether a text that could be a WWID is a notation that no section was ever stored under."""
-    candidate = re.sub(r"-part\d+$", "", text)
+    candidate = re.sub(r"-part\d+$", "", text) if "-part" in text else text
     for prefix in _BY_ID_PREFIXES:
         candidate = candidate.removeprefix(prefix)
     number = _NAA.fullmatch(candidate)

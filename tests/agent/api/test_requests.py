@@ -225,6 +225,17 @@ def test_a_client_that_never_finishes_its_request_is_shown_out(lone: Any, monkey
     assert lone.get("/v1/overrides")["text"] == ""
 
 
+def test_a_later_head_must_be_whole_in_time_too(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket(socket.AF_UNIX) as connection:
+        connection.settimeout(10)
+        connection.connect(str(lone.settings.api.socket))
+        connection.sendall(b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
+        assert connection.recv(4096).endswith(b"\r\n\r\n")
+        monkeypatch.setattr("agent.api.patience.HEAD_SECONDS", 0.05)
+        connection.sendall(b"GET /healthz HT")
+        assert connection.recv(1) == b""
+
+
 def test_every_code_has_a_meaning() -> None:
     assert all(meaning and status.value >= 400 for status, meaning in CODES.values())
 
