@@ -206,8 +206,11 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         keeper = HealthKeeper(database, engine)
         news = asyncio.Event()
 
-        def followed(change: Publish) -> None:
+        def shown(change: Publish) -> None:
+            picture.news(change)
             events.stir()
+
+        def followed(change: Publish) -> None:
             host.news(change)
             keeper.news(change)
             skew.news(change)
@@ -220,7 +223,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
                 guard.follow(engine.replica.registry.active)
 
-        told = News(picture.news, followed, lambda key: engine.replica.fold.in_conflict(key))
+        told = News(shown, followed, lambda key: engine.replica.fold.in_conflict(key))
         stack.callback(told.tell)
 
         def alarmed(alarm: Alarm) -> None:

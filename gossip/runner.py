@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Protocol
 
-from gossip.engine import Engine
+from gossip.engine import TICK_MS, Engine
 from gossip.events import (
     Accepted,
     Alarm,
@@ -51,6 +51,16 @@ from store.replica.edits import CHANGE, SignedEdit
 def boottime_ms() -> int:
     """Milliseconds of a clock that runs on during suspend and never steps (clock_gettime(2), CLOCK_BOOTTIME)."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
+
+
+def _until_tick(wanted_ms: int, wall: float) -> float:
+    """The seconds until the next tick. Unhurried ones fall on the wall clock's half seconds.
+
+    Where clocks agree, peers' questions then come while this process is awake anyway; waking with cold caches costs more than answering.
+    Where they do not, nothing else is lost. A timer may end a little early: the mark that it was set for is not waited for again.
+    """
+    period, early = wanted_ms / 1000, 0.005
+    return period if wanted_ms < TICK_MS else period + early - (wall + early) % period
 
 
 EPOCH_AGAIN_SECONDS = 1.0
@@ -145,7 +155,7 @@ class Runner:
                 return
             self._timer.cancel()
         self._armed_ms = wanted
-        self._timer = asyncio.get_running_loop().call_later(wanted / 1000, self._tick)
+        self._timer = asyncio.get_running_loop().call_later(_until_tick(wanted, time.time()), self._tick)
 
     def _tick(self) -> None:
         self._timer = None

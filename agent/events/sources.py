@@ -240,7 +240,8 @@ class EventSources:
             self._note_standing(settled)
 
     def _counts(self) -> dict[str, int]:
-        return {name: self._engine.counters[name] for name in (_COLLECTED, _SNAPSHOTS)}
+        counters = self._engine.counters
+        return {_COLLECTED: counters.get(_COLLECTED, 0), _SNAPSHOTS: counters.get(_SNAPSHOTS, 0)}
 
     def _note_counts(self) -> None:
         before, self._counted = self._counted, self._counts()

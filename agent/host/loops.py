@@ -161,8 +161,10 @@ class Host:
 
     def news(self, change: Publish) -> None:
         """Wake apply when the configuration moved, and a poll when somebody accepted paths, or maintenance begins or ends."""
-        self._applying.news(change)
         self._polling.news(change)
+        self._applying.news(change)
+        if not change.keys and not change.settled:
+            return
         self.portals.news(change)
         if any(key.startswith((f"ack/{self._state.name}/", MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
             self._poll_soon.ask()

@@ -111,7 +111,8 @@ class Picture(Told):
 
     def news(self, change: Publish) -> None:
         """Take note of what moved."""
-        self.terms.news(change)
+        if change.keys or change.settled:
+            self.terms.news(change)
         if change.keys:
             self._config = None
         self._unread |= change.health

@@ -14,6 +14,8 @@ from store.limits import limit
 from store.replica.members import MemberState
 
 BEAT_MS = 1_000
+TICK_SLACK_MS = 20
+"""A tick may come so much sooner than the one a second before it did."""
 NEXT_CHANGE_MS = 200
 """How long the beat after a change waits for the next change, which would make it needless."""
 LARGE_BEAT_MS = 4_000
@@ -126,6 +128,7 @@ class Vitals:
     def beats(self, peer: Peer, beats: Mapping[str, Beat], now_ms: int) -> tuple[list[str], int]:
         """Take the beats that are newer; returns the nodes whose content this node lacks, and how many had a wrong signature."""
         state, lacking, forged = self._state, [], 0
+        spreads = not self._mesh.pull_suffices
         for node, beat in beats.items():
             result = state.exchange.hear(node, beat, state.replica.registry, now_ms)
             if result is Merge.BEAT:
@@ -133,7 +136,8 @@ class Vitals:
                 self.liveness.heard(node, now_ms, beat.age_ms)
                 if self._standing.get(node) is not Reporter.FRESH or beat.age_ms > STALE_MS:
                     self.touch((node,), now_ms)
-                self.hand_on(node, peer.key)
+                if spreads:
+                    self._fresh[node] = peer.key
             elif result is Merge.GAP:
                 lacking.append(node)
             elif result is Merge.FORGED:
@@ -192,7 +196,7 @@ class Vitals:
         """Beat if the time has come and this node's heart may; hand on what is new; ask for those that are silent."""
         state = self._state
         if now_ms >= self._beat_due:
-            self._beat_due = now_ms + self.beat_ms
+            self._beat_due = now_ms + self.beat_ms - TICK_SLACK_MS
             if beats:
                 state.exchange.own.clock_tag = state.clocks.tag
                 state.exchange.own.beat(now_ms)

@@ -84,7 +84,7 @@ class AntiEntropy:
         """Whether something waits for its moment."""
         if self.unanswered or self._announcements or self.echoes:
             return True
-        return bool((self.lacking or self._intake.lacks) and self._missed.goes_on and self._having())
+        return bool(not self._intake.in_flight and (self.lacking or self._intake.waiting) and self._missed.goes_on and self._having())
 
     # -- asking -------------------------------------------------------------------------------------------------------
 
@@ -181,7 +181,7 @@ class AntiEntropy:
 
     def _ask_again(self, now_ms: int) -> None:
         """Edits are lacking and do not come: ask again, whoever has them and was not asked for the longest time."""
-        if not self.lacking and not self._intake.held:
+        if not self.lacking and not (self._intake.waiting and self._intake.held):
             self._missed.end()
         elif (having := self._having()) and self._missed.due(now_ms - max(peer.asked_ms for peer in having)):
             self.ask(min(having, key=lambda peer: peer.asked_ms), now_ms, span=NOBODY)
@@ -323,12 +323,12 @@ class AntiEntropy:
 
     def _worth_beats(self, digest: Digest, now_ms: int) -> bool:
         """Whether to ask back for newer beats: if they grow old here, may tell who has the last edit, or tell of somebody cut off."""
-        if not self._mesh.pull_suffices:
+        if not self._mesh.pull_suffices or not self._state.exchange.fresher(digest.health):
             return False
         clocks = self._state.clocks
         calm = all(peer.open and clocks.of(peer.actor) == clocks.own for peer in self._mesh.peers.values())
         spared = calm and not self._mesh.leans_on_beats and self._all_younger(CALM_MS, now_ms)
-        return not spared and self._state.exchange.fresher(digest.health)
+        return not spared
 
     def _send_edits(self, peer: Peer, digest: Digest) -> None:
         if self._state.damaged:

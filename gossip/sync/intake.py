@@ -74,7 +74,7 @@ class Intake:
     @property
     def lacks(self) -> bool:
         """Whether edits of others came and are not committed yet."""
-        return bool(self._held) or any(signed.dot not in self._made for signed in self.in_flight)
+        return bool(self._held or self.stands_in or (self.in_flight and any(signed.dot not in self._made for signed in self.in_flight)))
 
     @property
     def own_pending(self) -> Counter[Actor]:

@@ -33,3 +33,14 @@ async def test_other_news_neither_waits_nor_overtakes(other):
     news.publish(keys("wwid/a"))
     news.publish(other)
     assert later == [keys("wwid/a"), other]
+
+
+async def test_health_is_told_at_once_unless_it_follows_hard_upon_other_health(monkeypatch):
+    monkeypatch.setattr("agent.news.HEALTH_REST_SECONDS", 600)
+    later = asyncio.Queue()
+    news = News(lambda _: None, later.put_nowait, lambda _: False)
+    for name in ("n1", "n2", "n3"):
+        news.publish(keys(health={name}))
+    assert later.get_nowait() == keys(health={"n1"}) and later.empty()
+    news.publish(keys("wwid/a"))
+    assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", health={"n2", "n3"}), "an edit does not wait for the rest's end"
