@@ -145,7 +145,7 @@ def _batch(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
 
 
 def _reduced_health(event: LocalSnapshot, health: Health, largest: int) -> tuple[_Health, int]:
-    now = {cell.key: cell for cell in event.cells}
+    now = {(cell.kind, cell.id): cell for cell in event.cells}
     changed = tuple(cell for key, cell in now.items() if (old := health.get(key)) is not cell and not _same(old, cell))
     gone = tuple(sorted(health.keys() - now.keys()))
     health.clear()

@@ -28,6 +28,8 @@ class AppliedClock:
         self._keeper = keeper
         self._lock = asyncio.Lock()
         self._unknown = True
+        self._written: dict[bytes, int] | None = None
+        """What the database has, if this process has certainly written it."""
 
     async def unknown(self) -> bool:
         """Whether the host may have more than any clock says: the node came from a backup, and so may all its peers.
@@ -82,9 +84,13 @@ class AppliedClock:
             await self._records.change(RESTORE_KIND, {}, (RESTORE_KIND,))
 
     async def _stored(self) -> dict[bytes, int]:
+        if self._written is not None:
+            return self._written
         found = (await self._records.load(RECORD_KIND)).get(_ID)
         return msgspec.msgpack.decode(found, type=dict[bytes, int]) if found else {}
 
     async def _store(self, before: dict[bytes, int], clock: dict[bytes, int]) -> None:
         if clock != before:
+            self._written = None
             await self._records.change(RECORD_KIND, {_ID: msgspec.msgpack.encode(clock)})
+            self._written = clock

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from agent.judgement.maps import JudgedDetail
 from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import CellState
-from store.health.streams import Held
+from store.health.streams import Held, changed_keys
 
 MOST_CELLS = 16
 """More changed cells are not looked into while news come in: the comparison of rows does that in turns."""
@@ -29,7 +29,7 @@ def same_gist(was: CellView | None, now: CellView | None) -> bool:
 
 def uneventful(before: Entries, after: Entries) -> bool:
     """The same of all cells of one node."""
-    if len(before) != len(after):
+    changed = changed_keys(before, after)
+    if not 0 < len(changed) <= MOST_CELLS:
         return False
-    changed = [(was, now) for key, now in after.items() if (was := before.get(key)) is not now]
-    return 0 < len(changed) <= MOST_CELLS and all(was is not None and same_gist(was.cell, now.cell) for was, now in changed)
+    return all(key in before and key in after and same_gist(before[key].cell, after[key].cell) for key in changed)

@@ -11,7 +11,7 @@ from apply.cells.multipath_apply import ApplyDetail
 from apply.config.expected_nodes import ExpectedNodes, nodes_of
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import Expectation
-from store.health.streams import Held
+from store.health.streams import Held, changed_keys
 
 _APPLY = (MULTIPATH_APPLY, "config")
 _Value = TypeVar("_Value")
@@ -40,7 +40,7 @@ class Grounds:
             self._applied.pop(node, None)
             if (cell := self._told.cell(node, *_APPLY)) is not None:
                 self._applied[node] = cell.read(ApplyDetail).applied
-        return [key for key, held in now.items() if before.get(key) is not held] + [key for key in before if key not in now]
+        return changed_keys(before, now)
 
     def take_luns(self, config: ConfigView) -> list[Key]:
         """The LUNs of which the configuration says something else."""

@@ -6,6 +6,7 @@ the nodes that all storages down to the LUN share. (As in Proxmox VE's storage.c
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -52,6 +53,12 @@ class ExpectedNodes:
     consumers: tuple[Consumer, ...] = ()
 
 
+@lru_cache(maxsize=4)
+def _alike(nodes: frozenset[str], source: str) -> ExpectedNodes:
+    """One object from edit to edit: who compares a thousand LUNs then need not look into it."""
+    return ExpectedNodes(nodes, source)
+
+
 def expected_nodes(
     model: Model,
     members: Collection[str],
@@ -68,7 +75,7 @@ def expected_nodes(
     # Most LUNs are named nowhere, and all of those are expected alike.
     named = {*chains, *inferred, *proxmox, *(wwid for wwid, lun in model.luns.items() if lun.nodes is not None or not lun.enabled)}
     for_all = [storage for storage in model.storages.values() if storage.enabled and storage.offers_maps and storage.wwids is None]
-    result = dict.fromkeys(model.luns, ExpectedNodes(_union(for_all, everyone), "fallback" if for_all else "none"))
+    result = dict.fromkeys(model.luns, _alike(_union(for_all, everyone), "fallback" if for_all else "none"))
     for wwid in named & result.keys():
         lun = model.luns[wwid]
         found = _expected(lun, model, everyone, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))

@@ -89,7 +89,7 @@ def keeping_overrides(rendered: Rendered, verified: RenderedFile | None) -> Rend
 
 def allow_list(model: Model) -> frozenset[str]:
     """The WWIDs that may become maps: those of the enabled LUNs."""
-    return frozenset(wwid for wwid, lun in model.luns.items() if lun.enabled)
+    return frozenset([wwid for wwid, lun in model.luns.items() if lun.enabled])
 
 
 def text_of(file: RenderedFile | None) -> str:
@@ -102,8 +102,7 @@ def _file(content: bytes, secret: bool) -> RenderedFile:
 
 
 def _holds_key(model: Model) -> bool:
-    enabled = [lun.options for lun in model.luns.values() if lun.enabled]
-    return any("reservation_key" in options for options in [model.defaults, *enabled])
+    return "reservation_key" in model.defaults or any(lun.enabled for lun in model.luns.values() if "reservation_key" in lun.options)
 
 
 def _main(model: Model, version: Version | None, skipped: list[Problem], kept: Mapping[str, str]) -> MainFile:

@@ -90,7 +90,10 @@ class Database:
             index_elements=[health.c.node], set_={"stream": row.excluded.stream, "saved_at": row.excluded.saved_at}
         )
         row = upsert(records)
-        self._put_record = row.on_conflict_do_update(index_elements=[records.c.kind, records.c.id], set_={"value": row.excluded.value})
+        row = row.on_conflict_do_update(index_elements=[records.c.kind, records.c.id], set_={"value": row.excluded.value})
+        self._put_record = str(row.compile(self._connection))
+        self._drop_record = str(delete(records).filter_by(kind=bindparam("kind"), id=bindparam("id")).compile(self._connection))
+        self._insert_events = str(insert(events).compile(self._connection))
         row = upsert(meta)
         self._put_meta = row.on_conflict_do_update(index_elements=[meta.c.name], set_={"value": row.excluded.value})
 
@@ -133,7 +136,7 @@ class Database:
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         """Add events `(cursor, wall time, body)`; the oldest of a class beyond its bound go. A crash of the host may lose the newest."""
-        await self._run(self._append_events, [{"cursor": cursor, "at": at, "body": body} for cursor, at, body in rows])
+        await self._run(self._append_events, tuple(rows))
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
         """The first `limit` events whose cursor is greater than `after`, oldest first."""
@@ -260,7 +263,7 @@ class Database:
         self._position = position
         reach("store.rebase.after")
 
-    def _append_events(self, rows: list[dict[str, Any]]) -> None:
+    def _append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         if not rows:
             return
         bounds, self._event_bounds = self._event_bounds, None  # looked up anew if this fails
@@ -270,8 +273,8 @@ class Database:
                 bounds = EventBounds(
                     (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, beginning).order_by(events.c.cursor))
                 )
-            self._connection.execute(insert(events), rows)
-            if gone := bounds.add((row["cursor"], row["body"]) for row in rows):
+            self._driver.executemany(self._insert_events, rows)
+            if gone := bounds.add((cursor, body) for cursor, _, body in rows):
                 self._connection.execute(delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in gone])
         self._event_bounds = bounds
 
@@ -299,11 +302,11 @@ class Database:
             }
 
     def _change_records(self, kind: str, put: dict[str, bytes], gone: tuple[str, ...]) -> None:
-        with self._connection.begin():
-            if gone:
-                self._connection.execute(delete(records).where(records.c.kind == kind, records.c.id.in_(gone)))
-            if put:
-                self._connection.execute(self._put_record, [{"kind": kind, "id": name, "value": value} for name, value in put.items()])
+        """On the driver's connection too: an apply has six of these."""
+        with self._driver:
+            self._driver.execute("BEGIN IMMEDIATE")
+            self._driver.executemany(self._drop_record, [(kind, name) for name in gone])
+            self._driver.executemany(self._put_record, [(kind, name, value) for name, value in put.items()])
 
     def _close(self) -> None:
         self._connection.close()

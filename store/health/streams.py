@@ -19,7 +19,9 @@ import hashlib
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import Enum, IntEnum
+from itertools import compress
 from math import isfinite
+from operator import is_not
 from types import GenericAlias
 from typing import Annotated, Any, NamedTuple
 
@@ -216,6 +218,13 @@ def hold_foreign(entry: CellEntry, *, compressed: bool = True) -> Held:
     """An entry of another node's."""
     body = canonical_body(entry.cell)
     return Held(entry.seq, packed_as(entry.cell, squeezed(body) if compressed else body), *_mark(entry, body))
+
+
+def changed_keys(before: Mapping[tuple[str, str], Held], after: Mapping[tuple[str, str], Held]) -> list[tuple[str, str]]:
+    """The entries that came, went or are other objects. Mostly both have the same keys in the same order: then none is hashed."""
+    if list(before) == list(after):
+        return list(compress(after, map(is_not, before.values(), after.values())))
+    return [key for key, held in after.items() if before.get(key) is not held] + [key for key in before if key not in after]
 
 
 def map_hash(marks: Iterable[Mark | Held]) -> bytes:
