@@ -14,7 +14,7 @@ from gossip.mesh.liveness import Liveness
 from gossip.repair.upkeep import Upkeep
 from gossip.stability import Stability
 from gossip.sync.antientropy import AntiEntropy
-from gossip.sync.authoring import Authoring, Continuity
+from gossip.sync.authoring import Authoring
 from gossip.sync.commits import Commits
 from gossip.wire.messages import Digest
 from scripts.simulation.agreement import settle
@@ -103,7 +103,7 @@ def tombstone_collected_by_age(patch: Patch) -> None:
 
 def dot_used_again(patch: Patch) -> None:
     """A node goes on with its own counter wherever its database says it is."""
-    patch.setattr(Authoring, "continuity", lambda authoring, *, caught_up: Continuity.SURE)
+    patch.setattr(Authoring, "_begins", lambda *_: False)
 
 
 def winner_by_wall_clock(patch: Patch) -> None:
