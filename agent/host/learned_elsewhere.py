@@ -99,7 +99,9 @@ def keepers(name: str, online: Collection[str]) -> list[str]:
 
 def offered(streams: Mapping[str, HealthStream], own: str) -> Baselines:
     """What other nodes offer this one, put together."""
-    return _union(_told(stream, own) for name, stream in streams.items() if name != own)
+    first = (REMEMBERED_PATHS, f"{own}/0")
+    told = [_told(stream, own) for name, stream in streams.items() if first in stream.entries and name != own]
+    return _union(told) if told else {}
 
 
 def _told(stream: HealthStream, own: str) -> dict[str, tuple[str, ...]]:
@@ -184,7 +186,8 @@ class RegainedPaths:
         self._records = records
         self._adopt = adopt
         self._monotonic = monotonic
-        self._settled: bool | None = None
+        self.settled: bool | None = None
+        """Whether no step is needed any more; None before the first."""
         self._since: float | None = None
         self._taken: Mapping[str, tuple[str, ...]] = {}
 
@@ -193,9 +196,9 @@ class RegainedPaths:
 
         Raises PathmeshError if the database cannot be read or written: then it is asked again at the next poll.
         """
-        if self._settled is None:
-            self._settled = not lost and _DONE in await self._records.load(_KIND)
-        if self._settled:
+        if self.settled is None:
+            self.settled = not lost and _DONE in await self._records.load(_KIND)
+        if self.settled:
             return
         self.asking = not alone
         if self.asking and not heard:
@@ -209,4 +212,4 @@ class RegainedPaths:
             if self._monotonic() - self._since < ASKING_SECONDS:
                 return
         await self._records.change(_KIND, {_DONE: b"1"})
-        self._settled, self.asking = True, False
+        self.settled, self.asking = True, False

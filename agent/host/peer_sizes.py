@@ -1,7 +1,6 @@
 """What the other nodes have learned of the paths of each LUN, as their cells tell: how many they expect, and their best priority."""
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import NamedTuple
 
 from apply.config.expected_nodes import ExpectedNodes
 from store.health.cells import MULTIPATH_MAP, CellView
@@ -11,11 +10,8 @@ from store.health.streams import ABSENT, HealthStream, Held
 _Entries = Mapping[tuple[str, str], Held]
 
 
-class Learned(NamedTuple):
-    """The number of paths that a node expects of a LUN, and the highest priority that it knows of one; 0 if it knows none."""
-
-    paths: int
-    priority: int
+Learned = tuple[int, int]
+"""The number of paths that a node expects of a LUN, and the highest priority that it knows of one; 0 if it knows none."""
 
 
 class _Told(Detail, frozen=True):
@@ -25,7 +21,7 @@ class _Told(Detail, frozen=True):
     priority: int = 0
 
 
-_NOTHING = Learned(0, 0)
+_NOTHING = (0, 0)
 
 
 class PeerSizes:
@@ -58,10 +54,10 @@ class PeerSizes:
         found: dict[str, list[int]] = {}
         priorities: dict[str, int] = {}
         for name, (_, luns) in self._known.items():
-            for wwid, learned in luns.items():
+            for wwid, (paths, priority) in luns.items():
                 if wwid in expected and name in expected[wwid].nodes:
-                    found.setdefault(wwid, []).append(learned.paths)
-                    priorities[wwid] = max(priorities.get(wwid, 0), learned.priority)
+                    found.setdefault(wwid, []).append(paths)
+                    priorities[wwid] = max(priorities.get(wwid, 0), priority)
         self.priorities = priorities
         return {wwid: tuple(sizes) for wwid, sizes in found.items()}
 
@@ -74,11 +70,11 @@ class PeerSizes:
             kind, wwid = key
             if kind == MULTIPATH_MAP and held.cell.state != ABSENT:
                 learned = known.get(wwid, _NOTHING) if before.get(key) is held else _learned(held.cell)
-                if learned.paths:
+                if learned[0]:
                     luns[wwid] = learned
         return entries, luns
 
 
 def _learned(cell: CellView) -> Learned:
     detail = cell.read(_Told)
-    return Learned(len(detail.baseline), detail.priority)
+    return len(detail.baseline), detail.priority

@@ -4,6 +4,7 @@ import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
+from typing import Any
 
 import msgspec
 import structlog
@@ -17,7 +18,7 @@ from agent.host.learned_elsewhere import RegainedPaths, RememberedPaths, offered
 from agent.host.peer_sizes import PeerSizes
 from agent.host.slow_boot import SlowBoot
 from agent.host.state import HostState
-from agent.host.woken import woken
+from agent.host.woken import rested
 from agent.picture.config_view import ConfigView
 from agent.picture.picture import Picture
 from agent.picture.reach import Reach, Steady, look, reach_cell
@@ -83,7 +84,7 @@ class PollLoop:
             self._context,
             devices=devices,
             nvme=NvmeSysfs(devices.root).subsystems,
-            patience=lambda: client.timeout,
+            conversation=client.conversation,
             readings=readings,
         )
         picture.device_names = self.collector.device_names
@@ -96,6 +97,9 @@ class PollLoop:
         self._told: tuple[ConfigView, list[Cell]] | None = None
         """What the last poll told, and by which configuration; None during a poll."""
         self._steady = Steady()
+        self._reached = reach_cell(self._steady.reach, time.time())
+        self._facts: tuple[object, dict[str, Any]] = (None, {})
+        """The detail of the node's facts, after what it was made from: one that stays the same object is not looked into again."""
         self._peer_sizes = PeerSizes()
         self._remembered = RememberedPaths()
         self._regained = RegainedPaths(records, self.collector.adopt, time.monotonic)
@@ -156,7 +160,7 @@ class PollLoop:
             if self._daemon() != before or self._has_recovered():
                 self._state.apply.set()
             self._state.polled.set()
-            await woken(self._state.poll, self._state.settings.poll_interval_ms / 1000)
+            await rested(self._state.poll, self._state.settings.poll_interval_ms / 1000)
 
     def _has_recovered(self) -> bool:
         """Whether a map that apply waits for has all its paths since this poll."""
@@ -175,7 +179,8 @@ class PollLoop:
         self._told = None
         await self._picture.ready()
         begun, config = time.perf_counter(), self._picture.config
-        await self._regain()
+        if not self._regained.settled:
+            await self._regain()
         try:
             self._cells = await self.collector.poll()
         except Exception as fault:  # the host's files and answers are not in our hands; the loop must go on whatever they hold
@@ -226,7 +231,10 @@ class PollLoop:
     # -- what the rest of the node knows ------------------------------------------------------------------------------
 
     def _reach_cell(self) -> Cell:
-        return reach_cell(self._steady.observe(look(self._engine, boottime_ms())), time.time())
+        before = self._steady.reach
+        if self._steady.observe(look(self._engine, boottime_ms())) != before:
+            self._reached = reach_cell(self._steady.reach, time.time())
+        return msgspec.structs.replace(self._reached, observed_at=time.time())
 
     def _context(self) -> Context:
         config = self._picture.config
@@ -236,7 +244,7 @@ class PollLoop:
             model=config.model,
             expected=config.expected,
             outcome=self._state.outcome,
-            acceptances=self._acceptances(config),
+            acceptances=self._acceptances(config) if config.acks else {},
             allowed_since=self._allowed_since,
             peer_sizes=self._peer_sizes.look(self._engine.exchange.streams, self._peers(), config.expected),
             peer_priorities=self._peer_sizes.priorities,
@@ -249,17 +257,22 @@ class PollLoop:
 
     def _with_agent(self, facts: Cell) -> Cell:
         """The node's facts with what the agent adds to them: its feature level, whether it asks for its paths, what it cannot hear."""
-        told = facts.read(NodeFacts)
         heard = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
-        detail = msgspec.structs.replace(
-            told,
-            notes=[*told.notes, *self._checks.notes, *heard, *self._state.more_notes],
-            level=level.LEVEL,
-            version=__version__,
-            asks_for_paths=self._regained.asking or UNSET,
-            initiators=(self._initiators.names if self._initiators is not None else ()) or UNSET,
-        )
-        return msgspec.structs.replace(facts, detail=detail.told())
+        notes = [*self._checks.notes, *heard, *self._state.more_notes]
+        initiators = self._initiators.names if self._initiators is not None else ()
+        grounds = (facts.detail, notes, initiators, self._regained.asking, level.LEVEL)
+        if grounds != self._facts[0]:
+            told = facts.read(NodeFacts)
+            detail = msgspec.structs.replace(
+                told,
+                notes=[*told.notes, *notes],
+                level=level.LEVEL,
+                version=__version__,
+                asks_for_paths=self._regained.asking or UNSET,
+                initiators=initiators or UNSET,
+            )
+            self._facts = (grounds, detail.told())
+        return msgspec.structs.replace(facts, detail=self._facts[1])
 
     def _note_allowed(self, config: ConfigView) -> None:
         """Since when each LUN is allow-listed; what was so at the start has been for long."""

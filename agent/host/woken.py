@@ -20,6 +20,15 @@ async def woken(event: asyncio.Event, seconds: float) -> bool:
     return True
 
 
+async def rested(event: asyncio.Event, seconds: float) -> None:
+    """The same at less cost, for the only one who waits for the event and clears it: it is set when the time is over."""
+    timer = asyncio.get_running_loop().call_later(seconds, event.set)
+    try:
+        await event.wait()
+    finally:
+        timer.cancel()
+
+
 class AfterQuiet:
     """Calls `wake` a moment after it was asked to, once for all who asked meanwhile."""
 

@@ -40,11 +40,11 @@ class _Told(Detail, frozen=True):
 def look(engine: Engine, now_ms: int) -> Reach:
     """What this node finds now, among the members that it keeps a connection to and that are not offline for everybody."""
     patience = HEARD_WITHIN_MS + min(HEARD_PER_PEER_MS * len(engine.peers), HEARD_PER_PEER_MOST_MS)
-    unheard, unreached = set(), set()
+    unheard, unreached, liveness = set(), set(), engine.liveness
     for peer in engine.peers.values():
-        if peer.contested or peer.guest or engine.liveness.opinion(peer.name) is Opinion.OFFLINE:
+        if peer.contested or peer.guest or liveness.opinion(peer.name) is Opinion.OFFLINE:
             continue
-        age = engine.liveness.direct_age_ms(peer.name, now_ms)
+        age = liveness.direct_age_ms(peer.name, now_ms)
         if age is None or age > patience:
             unheard.add(peer.name)
         if not peer.up:
@@ -61,6 +61,8 @@ class Steady:
 
     def observe(self, found: Reach) -> Reach:
         """Take what was found now; returns what holds."""
+        if found == self._last == self.reach:
+            return self.reach
         self.reach = Reach(*(now & last | (now | last) & held for now, last, held in zip(found, self._last, self.reach, strict=True)))
         self._last = found
         return self.reach

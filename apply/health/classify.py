@@ -8,6 +8,8 @@ import enum
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
+from msgspec import Struct
+
 from apply.multipathd.topology import Map, Path
 from store.codes.entry import Code, MaybeCode
 from store.codes.maps import (
@@ -141,8 +143,7 @@ def settle(seen: PathClass, memory: PathMemory | None, now: float) -> tuple[Path
     return known or PathClass.TRANSIENT, PathMemory(known, since)
 
 
-@dataclass(frozen=True)
-class PathExpectation:
+class PathExpectation(Struct, frozen=True):
     """How many paths a map should have here.
 
     `count` None = no expectation. `explicit`: a person named the number, so fewer than `min_paths` may be right.
@@ -157,8 +158,7 @@ class PathExpectation:
     fewer_than_peers: bool = False
 
 
-@dataclass(frozen=True)
-class Verdict:
+class Verdict(Struct, frozen=True):
     """The state of a map, why, and what is left of its redundancy."""
 
     state: MapState

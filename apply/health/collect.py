@@ -3,20 +3,23 @@
 import asyncio
 import contextlib
 import time
+import weakref
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
 from typing import Protocol
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model
 from apply.health.classify import PathMemory
-from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, forget, observe, rest
+from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, forget, observe, rest, to_keep
 from apply.health.holddown import Shown, as_shown, show
 from apply.health.maps.derive import Derived, Memory, derive
 from apply.health.maps.view import HostView
 from apply.health.nvme import NvmeKey, Subsystem, connections, is_subsystem, live, observe_nvme
-from apply.health.outcome import ApplyOutcome, apply_cell
+from apply.health.outcome import ApplyOutcome, ages, apply_cell
 from apply.health.questions import Answers, Questions
 from apply.health.visible import MOST, PER_CELL, more_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
@@ -25,11 +28,14 @@ from apply.multipathd.facts import Asks, DaemonFacts, Version, facts_cell, host_
 from apply.multipathd.readings import Readings
 from apply.multipathd.topology import clean
 from store.codes.maps import SESSION_WITHOUT_PATH
+from store.database.worker import Worker
 from store.errors import PathmeshError, listed
 from store.health.cells import Cell
 from store.records import Records
 
 BASELINES = "baseline"
+WAITS_SECONDS = 60.0
+"""So often it is kept since when paths wait to be learned: a path that flaps must not cost a flush at each poll."""
 
 
 class DeviceFacts(PathFacts, Protocol):
@@ -44,8 +50,7 @@ class DeviceFacts(PathFacts, Protocol):
     def sessions(self) -> tuple[IscsiSession, ...]: ...
 
 
-@dataclass(frozen=True)
-class Context:
+class Context(Struct, frozen=True):
     """What the rest of the node knows at the time of a poll.
 
     `acceptances` are the acknowledged paths of this node's LUNs by WWID; `allowed_since` (unix seconds) says when a WWID entered the
@@ -55,12 +60,12 @@ class Context:
 
     node: str
     model: Model
-    expected: Mapping[str, ExpectedNodes] = field(default_factory=dict)
+    expected: Mapping[str, ExpectedNodes] = {}
     outcome: ApplyOutcome | None = None
-    acceptances: Mapping[str, Acceptance] = field(default_factory=dict)
-    allowed_since: Mapping[str, float] = field(default_factory=dict)
-    peer_sizes: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
-    peer_priorities: Mapping[str, int] = field(default_factory=dict)
+    acceptances: Mapping[str, Acceptance] = {}
+    allowed_since: Mapping[str, float] = {}
+    peer_sizes: Mapping[str, tuple[int, ...]] = {}
+    peer_priorities: Mapping[str, int] = {}
     learning: bool = True
 
 
@@ -74,7 +79,7 @@ def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
 
 class HealthCollector:
     """Polls one host. `context` is asked once a poll; `monotonic` and `wall` give seconds; `devices` looks at the real host,
-    `nvme` gives its native NVMe subsystems; `patience` is that of `Questions`.
+    `nvme` gives its native NVMe subsystems; `conversation` is that of `Questions`, without one the client is asked.
     """
 
     def __init__(
@@ -86,13 +91,15 @@ class HealthCollector:
         devices: DeviceFacts | None = None,
         nvme: Callable[[], tuple[Subsystem, ...]] = tuple,
         notes: Callable[[], tuple[str, ...]] = host_notes,
-        patience: Callable[[], float | None] = lambda: None,
+        conversation: Callable[[], contextlib.AbstractContextManager[Asks]] | None = None,
         readings: Readings | None = None,
         monotonic: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
         self._client = client
-        self._questions = Questions(client, patience, readings or Readings())
+        self._questions = Questions(conversation or (lambda: contextlib.nullcontext(client)), readings or Readings())
+        self._worker = Worker("health")  # its own: a read of sysfs may hang
+        weakref.finalize(self, self._worker.end)
         self._records = records
         self._context = context
         self._devices: DeviceFacts = devices or NoFacts()
@@ -112,6 +119,12 @@ class HealthCollector:
         self._bare: tuple[IscsiSession, ...] = ()
         """Those that were so twice in a row."""
         self._baselines: dict[str, Baseline] | None = None
+        self._behind: dict[str, Baseline] = {}
+        """What the records hold of those baselines of which they lack a wait."""
+        self._caught_up = monotonic()
+        self._facts: tuple[object, list[Cell]] = (None, [])
+        """The cells of the node's facts, after what they were made from."""
+        self._applied: tuple[ApplyOutcome, Cell] | None = None
         self._lost: tuple[str, ...] = ()
         """The LUNs of which it could not be read, at the start, which paths had been learned."""
 
@@ -155,7 +168,12 @@ class HealthCollector:
         self._memory = derived.memory
         nvme = await self._observe_nvme(view, learning=context.learning and not fault)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, fault)]
-        return [*cells, apply_cell(context.outcome, view.wall)] if context.outcome else cells
+        return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
+
+    def _apply_cell(self, outcome: ApplyOutcome, wall: float) -> Cell:
+        if self._applied is None or self._applied[0] is not outcome or ages(outcome):
+            self._applied = (outcome, apply_cell(outcome, wall))
+        return replace(self._applied[1], observed_at=wall)
 
     def device_names(self) -> dict[str, str]:
         """What this host calls its devices, as of the last poll, and the WWID of the LUN behind each: maps, their numbers, and paths.
@@ -181,13 +199,13 @@ class HealthCollector:
         try:
             before = await self._known_baselines()
         except PathmeshError as error:
-            return *await asyncio.to_thread(self._look_and_derive, replace(view, learning=False), {}), error.message
+            return *await self._worker.run(self._look_and_derive, replace(view, learning=False), {}), error.message
         known = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
-        view, derived = await asyncio.to_thread(self._look_and_derive, view, known)
+        view, derived = await self._worker.run(self._look_and_derive, view, known)
         try:
             await self._remember(before, dict(derived.baselines))
         except PathmeshError as error:
-            return view, await asyncio.to_thread(derive, replace(view, learning=False), self._memory, before), error.message
+            return view, await self._worker.run(derive, replace(view, learning=False), self._memory, before), error.message
         return view, derived, ""
 
     def _look_and_derive(self, view: HostView, baselines: Mapping[str, Baseline]) -> tuple[HostView, Derived]:
@@ -263,7 +281,11 @@ class HealthCollector:
         visible = self._visible
         if len(visible) > MOST:
             notes.append(f"{len(visible) - MOST} more LUNs are visible")
-        return [facts_cell(self.facts, tuple(notes), visible[:PER_CELL], view.wall), *more_cells(visible, view.wall)]
+        facts, wall = self.facts, view.wall
+        grounds = (facts, notes, visible)
+        if facts.state != "running" or grounds != self._facts[0]:
+            self._facts = (grounds, [facts_cell(facts, tuple(notes), visible[:PER_CELL], wall), *more_cells(visible, wall)])
+        return [replace(cell, observed_at=wall) for cell in self._facts[1]]
 
     async def baselines(self) -> dict[str, Baseline]:
         """What is expected here, by WWID or NQN."""
@@ -280,11 +302,25 @@ class HealthCollector:
 
     async def _remember(self, before: Mapping[str, Baseline], after: dict[str, Baseline]) -> None:
         """Keep what changed; durable before it is shown, so no restart forgets a path that was announced as expected."""
-        changed = {wwid: encode(baseline) for wwid, baseline in after.items() if before.get(wwid) != baseline}
+        now = self._monotonic()
+        due = now - self._caught_up >= WAITS_SECONDS
+        if before == after and not due:
+            self._baselines = after
+            return
+        changed, behind = {}, {}
+        for wwid, baseline in after.items():
+            kept = self._behind.get(wwid) or before.get(wwid)
+            needed = baseline if due or kept is None or kept is baseline else to_keep(baseline, kept)
+            if needed != kept:
+                changed[wwid] = encode(needed)
+            if needed != baseline:
+                behind[wwid] = needed
         gone = before.keys() - after.keys()
         if changed or gone:
             await self._records.change(BASELINES, changed, gone)
-        self._baselines = after
+        self._baselines, self._behind = after, behind
+        if due:
+            self._caught_up = now
 
 
 def _of_today(baselines: Mapping[str, Baseline], view: HostView, acceptances: Collection[str]) -> dict[str, Baseline]:

@@ -130,6 +130,16 @@ def rest(baseline: Baseline) -> Baseline:
     return msgspec.structs.replace(baseline, candidates={}) if baseline.candidates else baseline
 
 
+def to_keep(baseline: Baseline, kept: Baseline) -> Baseline:
+    """What must be durable of a baseline at once, where `kept` is: all but waits that began since, which a restart only begins anew.
+
+    The end of a wait that is kept cannot be put off: a restart would count the time in which the path had failed. The others go with
+    it, or each further path that fails would cost a write.
+    """
+    waits = {name: start for name, start in kept.candidates.items() if name not in baseline.identities}
+    return msgspec.structs.replace(baseline, candidates=waits if waits.items() <= baseline.candidates.items() else {})
+
+
 def adopt(baseline: Baseline, known: Collection[str]) -> Baseline:
     """Take over what peers remember of this node's paths, after it lost its own memory. An acceptance in force wins over memories."""
     if baseline.accepted is not None or set(known) <= set(baseline.identities):

@@ -5,8 +5,10 @@ the state blink. Not knowing, and waiting for a first apply, are no bad states: 
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from store.codes.entry import Code
 from store.codes.maps import FLAPPING, RECOVERING
@@ -20,8 +22,7 @@ RANK = {"absent": 0, "healthy": 1, "unexpected": 1, "pending": 2, "unknown": 3, 
 _BAD = frozenset({"degraded", "missing", "failed"})
 
 
-@dataclass(frozen=True)
-class Shown:
+class Shown(Struct, frozen=True):
     """What is shown of one map, and the memory behind it.
 
     `found` is the state of the last poll; `good` counts the polls in a row that were better than what is shown; `changes` are the
@@ -34,7 +35,7 @@ class Shown:
     found: str
     good: int = 0
     changes: tuple[float, ...] = ()
-    last: Mapping[str, Any] = field(default_factory=dict)
+    last: Mapping[str, Any] = {}
     seen: Mapping[str, Any] | None = None
 
     @property

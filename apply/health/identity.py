@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
+from functools import lru_cache
 
 import msgspec
 
@@ -41,14 +42,25 @@ def identities(
     """
     facts = facts or NoFacts()
     places = hcil or {}
-    named = [(clean(identity(p, facts, places.get(p.dev, "")).text()) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
+    named = [(_text(identity(p, facts, places.get(p.dev, ""))) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
     named = [(name, p) for name, p in named if p.dev in ("", "-") or not gone(p.dev)]
-    counts: Counter[str] = Counter()
+    counts: dict[str, int] = {}
     result = []
     for name, path in sorted(_recognised(named, known), key=lambda item: (item[0], len(item[1].dev), item[1].dev)):
-        counts[name] += 1
+        counts[name] = counts.get(name, 0) + 1
         result.append((counted(name, counts[name]), path))
     return result
+
+
+@lru_cache(maxsize=256)  # the LUNs of an array share their ways
+def _text(found: PathIdentity) -> str:
+    return clean(found.text())
+
+
+@lru_cache(maxsize=256)
+def _ends(name: str) -> tuple[str, str] | None:
+    found = parse(name)
+    return (found.near, found.far) if found.has_ends else None
 
 
 def is_lasting(name: str) -> bool:
@@ -62,11 +74,11 @@ def single_failure_domain(names: Iterable[str]) -> bool:
     near: set[str] = set()
     far: set[str] = set()
     count = 0
-    for each in map(parse, names):
-        if each.has_ends:
+    for ends in map(_ends, names):
+        if ends is not None:
             count += 1
-            near.add(each.near)
-            far.add(each.far)
+            near.add(ends[0])
+            far.add(ends[1])
             if len(near) > 1 and len(far) > 1:
                 return False  # of most maps the first two paths tell
     return count > 1

@@ -1,9 +1,12 @@
 """One map as this node sees it now: its paths by identity, with the classes that they are shown with."""
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
 from apply.health.identity import identities
@@ -17,8 +20,7 @@ PathKey = tuple[str, str]
 """WWID and identity."""
 
 
-@dataclass(frozen=True)
-class PathView:
+class PathView(Struct, frozen=True):
     """One path with everything that is told of it."""
 
     id: str
@@ -60,8 +62,7 @@ class Sources(NamedTuple):
     tokens: Mapping[str, object]
 
 
-@dataclass(frozen=True)
-class Observed:
+class Observed(Struct, frozen=True):
     """The maps of one poll by WWID, with the memory for the next: path classes, and since when maps are suspended.
 
     `steady` are the maps that time alone does not change, each with the devices whose tokens count for it.

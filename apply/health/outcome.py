@@ -124,6 +124,11 @@ def told_outcome(outcome: ApplyOutcome) -> ApplyDetail:
     )
 
 
+def ages(outcome: ApplyOutcome) -> bool:
+    """Whether time alone may change its cell."""
+    return bool(outcome.errors) or outcome.state is ApplyState.PENDING
+
+
 def apply_cell(outcome: ApplyOutcome, wall: float) -> Cell:
     """The cell that tells every node how this one fares. `wall` is now (unix seconds)."""
     outcome = _without_passing(outcome, wall)

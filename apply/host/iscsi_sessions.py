@@ -34,8 +34,6 @@ def initiators(root: Path = Path("/")) -> tuple[str, ...]:
 
 def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
     """Each connection of a session that is logged in, from the sysfs that is mounted there."""
-    if not (sysfs / "class/iscsi_session").exists():  # many hosts, at every poll
-        return
     for session in _listing(sysfs / "class" / "iscsi_session", "session"):
         if _read(session / "state") != "LOGGED_IN":
             continue

@@ -41,8 +41,8 @@ class Sysfs:
         self.root = root
         self._udev = udev
         self._block = root / "block"
-        self._places: dict[str, Path] = {}
-        """Where each device is found; made once, for it is asked for at every poll."""
+        self._devices = str(self._block)
+        """The same for what is asked at every poll: a `Path` costs more than the kernel's answer."""
         self._known: dict[str, _Device] = {}
         self._maps: set[tuple[str, str, int]] = set()
         """WWID, device and inode of the maps whose sizes were read last: the kernel never changes a uuid that is set."""
@@ -59,7 +59,7 @@ class Sysfs:
 
     def path_size(self, dev: str) -> int | None:
         """The exact size in bytes of what is there under this name now."""
-        sectors = _attribute(f"{self._block}/{dev}/size")
+        sectors = _attribute(f"{self._devices}/{dev}/size")
         return int(sectors) * 512 if sectors.isdigit() else None
 
     def map_device(self, sysfs: str, wwid: str) -> Path | None:
@@ -67,7 +67,7 @@ class Sysfs:
         return self._block / sysfs if self._is_map(sysfs, wwid) else None
 
     def _is_map(self, sysfs: str, wwid: str) -> bool:
-        return _DM.fullmatch(sysfs) is not None and _attribute(f"{self._block}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
+        return _DM.fullmatch(sysfs) is not None and _attribute(f"{self._devices}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
 
     def find_map(self, wwid: str) -> Path | None:
         """The sysfs directory of this WWID's map, whatever its number."""
@@ -79,15 +79,14 @@ class Sysfs:
     def attached_wwids(self) -> frozenset[str]:
         """WWIDs of the SCSI disks of this host as multipathd would name them, whether or not it looks at them."""
         inodes = self._inodes()
-        for known in (self._known, self._places):
-            for name in known.keys() - inodes.keys():
-                known.pop(name, None)  # an apply may look at the same time, in another thread
+        for name in self._known.keys() - inodes.keys():
+            self._known.pop(name, None)  # an apply may look at the same time, in another thread
         found = (self._device(name, inode) for name, inode in inodes.items() if name.startswith("sd"))
         return frozenset(device.wwid for device in found if device is not None and device.wwid)
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """The iSCSI sessions that are logged in."""
-        return tuple(logged_in(self.root))
+        return tuple(logged_in(self.root)) if os.access(f"{self.root}/class/iscsi_session", os.F_OK) else ()  # many hosts have none
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         device = self._device(dev)
@@ -109,7 +108,7 @@ class Sysfs:
 
     def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
         """Whether the kernel has taken away this path of the map `sysfs` (`dm-N`) while multipathd still lists it."""
-        return self._inode(dev) is None and self.map_device(sysfs, wwid) is not None
+        return not self._has(dev) and self._has(sysfs) and self._is_map(sysfs, wwid)
 
     def tokens(self) -> dict[str, object]:
         """Each device's inode; of one of which not everything is known yet, something that equals nothing."""
@@ -120,7 +119,7 @@ class Sysfs:
 
     def _inodes(self) -> dict[str, int]:
         try:
-            with os.scandir(self._block) as entries:
+            with os.scandir(self._devices) as entries:
                 return {entry.name: entry.inode() for entry in entries}
         except OSError:
             return {}
@@ -138,14 +137,16 @@ class Sysfs:
             self._known[dev] = found
         return found
 
-    def _inode(self, dev: str) -> int | None:
-        place = self._places.get(dev)
-        if place is None:
-            place = self._places[dev] = self._block / dev
+    def _has(self, dev: str) -> bool:
         try:
-            return place.lstat().st_ino
+            return os.access(f"{self._devices}/{dev}", os.F_OK, follow_symlinks=False)
+        except ValueError:
+            return False
+
+    def _inode(self, dev: str) -> int | None:
+        try:
+            return os.lstat(f"{self._devices}/{dev}").st_ino
         except (OSError, ValueError):
-            self._places.pop(dev, None)
             return None
 
     def _read_device(self, dev: str, inode: int) -> _Device:

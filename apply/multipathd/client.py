@@ -1,7 +1,8 @@
-"""The client of multipathd's local socket: open, ask one question, close.
+"""The client of multipathd's local socket: open, ask, close.
 
 The wire protocol is that of multipath-tools (libmpathcmd): a native size_t with the length, the terminating NUL included, then the text;
-the answer has the same form. Nothing is kept open between questions, so this client can never use up the daemon's connections.
+the answer has the same form. Only questions that follow each other at once share a connection, as those of `multipathd -k` do;
+nothing stays open, so this client can never use up the daemon's connections.
 
     MultipathdError             code, message and hint are ready to be shown as the node's error
     ├── NotInstalled            the socket refuses and the program is absent
@@ -14,21 +15,18 @@ the answer has the same form. Nothing is kept open between questions, so this cl
 """
 
 import asyncio
-import os
-import socket as sockets
 import struct
 from collections.abc import Callable
 from pathlib import Path
-from typing import ClassVar
+from typing import ClassVar, Self
 
+from apply.multipathd.connection import Connection
 from apply.multipathd.listener import Listener
 from store.codes.entry import Code
 from store.codes.host import COMMAND_FAILED, DAEMON_DOWN, DAEMON_GARBAGE, DAEMON_TIMEOUT, NOT_INSTALLED, PERMISSION
 from store.errors import UnavailableError, UsageError
 
 _LENGTH = struct.Struct("@N")
-_CREDENTIALS = struct.Struct("iII")
-"""struct ucred: process, user, group (unix(7))."""
 MAX_COMMAND_BYTES = 511
 """Without the NUL; multipathd closes the connection without a word on anything longer (MAX_CMD_LEN 512)."""
 MAX_REPLY_BYTES = 32 * 1024 * 1024
@@ -43,9 +41,6 @@ KEPT_ANSWERS = 4
 """The maps, their sizes, the paths and the configuration; their readers hold these texts anyway."""
 TRIES = 2
 """How often a question is asked that nobody answered in time."""
-
-QUEUE_FULL_SECONDS = 0.05
-"""Before connecting is tried again while the daemon's queue of connections is full."""
 
 
 class MultipathdError(UnavailableError):
@@ -97,10 +92,6 @@ class CommandFailed(MultipathdError):
     default_code = COMMAND_FAILED
 
 
-class _Interrupted(Exception):
-    """The daemon closed the connection inside its answer."""
-
-
 def socket_address(socket: str) -> str:
     """The address that the kernel wants: a leading `@` names an abstract socket."""
     return "\0" + socket[1:] if socket.startswith("@") else socket
@@ -135,13 +126,41 @@ class MultipathdClient:
         only sets a flag. So is a refused list: the daemon answers one with `fail` when it finds that a map was removed behind its back. The
         help text, with which the daemon answers an unknown command, is an answer like any other.
         """
+        with Conversation(self, self._listener, self._answers, patient=True) as conversation:
+            return await conversation.ask(command)
+
+    def conversation(self) -> "Conversation":
+        """For the questions of one poll. Both tries of each share one `timeout`: whoever looks again in a moment need not wait longer."""
+        return Conversation(self, self._listener, self._answers, patient=False)
+
+
+class Conversation:
+    """Questions, one after the other, on a connection that ends with the `with`, or with the first that goes wrong."""
+
+    def __init__(self, client: MultipathdClient, listener: Listener, answers: dict[bytes, str], *, patient: bool) -> None:
+        self._socket, self._program, self._timeout = client.socket, client.program, client.timeout
+        self._listener = listener
+        self._answers = answers
+        self._patient = patient
+        self._loop = asyncio.get_running_loop()
+        self._connection: Connection | None = None
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._hang_up()
+
+    async def ask(self, command: str) -> str:
+        """As `MultipathdClient.ask`."""
         request = command.encode()
         if len(request) > MAX_COMMAND_BYTES or b"\0" in request:
             raise UsageError(f"multipathd command is longer than {MAX_COMMAND_BYTES} bytes or has a NUL: {command[:60]!r}…")
         failure: MultipathdError
+        deadline = self._loop.time() + self._timeout
         for _ in range(TRIES):
             try:
-                return _checked(command, await self._once(request))
+                return await self._once(command, request, deadline)
             except DaemonTimeout as error:
                 failure = error
             except CommandFailed as error:
@@ -149,105 +168,75 @@ class MultipathdClient:
                     raise
                 failure = error
             except TimeoutError:
-                failure = DaemonTimeout(f"multipathd did not answer `{command}` within {self.timeout:g} s ({self.socket})")
-            except _Interrupted:
-                failure = DaemonGarbage(f"multipathd closed the connection inside its answer to `{command}` ({self.socket})")
+                failure = DaemonTimeout(f"multipathd did not answer `{command}` within {self._timeout:g} s ({self._socket})")
+            except OSError:
+                failure = DaemonGarbage(f"multipathd closed the connection inside its answer to `{command}` ({self._socket})")
+            if self._patient:
+                deadline = self._loop.time() + self._timeout
+            elif self._loop.time() >= deadline:
+                break
         raise failure
 
-    async def _once(self, request: bytes) -> str:
+    async def _once(self, command: str, request: bytes, deadline: float) -> str:
+        try:
+            connection = self._connection or await self._connect(deadline)
+            text = await _converse(connection, request, self._answers.get(request, ""), deadline)
+            self._keep(request, text)
+            return _checked(command, text)
+        except BaseException:
+            self._hang_up()  # a late answer must not be taken for that to the next question
+            raise
+
+    async def _connect(self, deadline: float) -> Connection:
         if self._listener.stopped():
             raise DaemonStopped("multipathd is stopped; it is not asked, for its socket unit would start it")
-        async with asyncio.timeout(self.timeout):
-            try:
-                connection = await _connected(socket_address(self.socket))
-            except PermissionError as error:
-                raise PermissionDenied(f"{self.socket}: {error.strerror}") from error
-            except TimeoutError:
-                raise
-            except OSError as error:
-                raise self._refused(error) from error
-            try:
-                return self._kept(request, await _converse(connection, request, self._answers.get(request, "")))
-            except OSError as error:
-                if isinstance(error, TimeoutError):
-                    raise
-                raise _Interrupted from error
-            finally:
-                connection.close()
+        try:
+            self._connection = Connection(self._loop)
+            await self._connection.connect(socket_address(self._socket), deadline)
+        except PermissionError as error:
+            raise PermissionDenied(f"{self._socket}: {error.strerror}") from error
+        except TimeoutError:
+            raise
+        except OSError as error:
+            raise self._refused(error) from error
+        return self._connection
 
-    def _kept(self, request: bytes, text: str) -> str:
+    def _hang_up(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
+            self._connection = None
+
+    def _keep(self, request: bytes, text: str) -> None:
         self._answers.pop(request, None)
         if len(text) > PIECE_BYTES and text.isascii():
-            self._answers = dict([*self._answers.items(), (request, text)][-KEPT_ANSWERS:])
-        return text
+            self._answers[request] = text
+            if len(self._answers) > KEPT_ANSWERS:
+                del self._answers[next(iter(self._answers))]
 
     def _refused(self, error: OSError) -> MultipathdError:
-        if self.program.exists():
-            return DaemonDown(f"multipathd is not running: {self.socket}: {error.strerror or error}")
-        return NotInstalled(f"multipath-tools is not installed: {self.program} is absent and {self.socket} refuses")
+        if self._program.exists():
+            return DaemonDown(f"multipathd is not running: {self._socket}: {error.strerror or error}")
+        return NotInstalled(f"multipath-tools is not installed: {self._program} is absent and {self._socket} refuses")
 
 
-async def _connected(address: str) -> sockets.socket:
-    """A connection to the daemon. It is made here and not by the event loop, for uvloop takes no abstract address.
-
-    A unix socket connects at once or not at all; while the daemon's queue is full, it is tried again.
-    """
-    connection = sockets.socket(sockets.AF_UNIX, sockets.SOCK_STREAM | sockets.SOCK_CLOEXEC)
-    try:
-        connection.setblocking(False)
-        while True:
-            try:
-                connection.connect(address)
-                _check_listener(connection)
-                return connection
-            except BlockingIOError:
-                await asyncio.sleep(QUEUE_FULL_SECONDS)
-    except BaseException:
-        connection.close()
-        raise
-
-
-def _check_listener(connection: sockets.socket) -> None:
-    """Raise OSError unless root listens, or our own user as with a simulated host: anybody can take an abstract name that is free."""
-    pid, uid, _ = _CREDENTIALS.unpack(connection.getsockopt(sockets.SOL_SOCKET, sockets.SO_PEERCRED, _CREDENTIALS.size))
-    if uid not in (0, os.geteuid()):
-        raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
-
-
-async def _converse(connection: sockets.socket, request: bytes, known: str) -> str:
+async def _converse(connection: Connection, request: bytes, known: str, deadline: float) -> str:
     """The text before the answer's first NUL, as the tools' own client reads it: `known` itself, which is ASCII, if it is the same."""
-    connection.sendall(_LENGTH.pack(len(request) + 1) + request + b"\0")  # the buffer of a new connection has room for any command
-    (length,) = _LENGTH.unpack(await _received(connection, _LENGTH.size))
+    connection.send(_LENGTH.pack(len(request) + 1) + request + b"\0")
+    (length,) = _LENGTH.unpack(await connection.receive(_LENGTH.size, deadline))
     if not 0 < length <= MAX_REPLY_BYTES:
         raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
     begun = b""
     if length == len(known) + 1:
         for at in range(0, length, PIECE_BYTES):
-            piece = await _received(connection, min(PIECE_BYTES, length - at))
+            piece = await connection.receive(min(PIECE_BYTES, length - at), deadline)
             if piece != known[at : at + len(piece)].encode().ljust(len(piece), b"\0"):
                 begun = known[:at].encode() + piece
                 break
         else:
             return known
-    reply = await _received(connection, length, begun)
+    reply = await connection.receive(length, deadline, begun)
     end = reply.find(0)
     return str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
-
-
-async def _received(connection: sockets.socket, length: int, begun: bytes = b"") -> bytearray:
-    """Exactly so many bytes, with those that came already. A stream of asyncio would cost more than the question, and copy thrice."""
-    data = bytearray(length)
-    data[: len(begun)] = begun
-    rest = memoryview(data)[len(begun) :]
-    while rest:
-        try:
-            count = connection.recv_into(rest)
-        except BlockingIOError:
-            count = await asyncio.get_running_loop().sock_recv_into(connection, rest)
-        if not count:
-            raise _Interrupted
-        rest = rest[count:]
-    return data
 
 
 def _checked(command: str, text: str) -> str:

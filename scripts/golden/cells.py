@@ -6,10 +6,10 @@ its own node shows it, and as every other one does.
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from agent.host.iscsi_logins import IscsiLogins
 from agent.picture.brief_rows import brief_cell

@@ -1,4 +1,4 @@
-"""The store's thread. An executor's two chained futures and their locks cost half as much processor time as the commit of an edit."""
+"""A thread for blocking calls. An executor's chained futures and their locks cost half as much processor time as an edit's commit."""
 
 import asyncio
 import threading
@@ -13,10 +13,10 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 class Worker:
     """Runs calls one after the other. One that is cancelled before its turn is not run."""
 
-    def __init__(self) -> None:
+    def __init__(self, name: str = "store") -> None:
         self._calls: SimpleQueue[_Call | None] = SimpleQueue()
         self._ended = False
-        threading.Thread(target=self._work, name="store", daemon=True).start()
+        threading.Thread(target=self._work, name=name, daemon=True).start()
 
     def run(self, function: Callable[..., _Result], *arguments: Any) -> asyncio.Future[_Result]:
         """What the function returns or raises. RuntimeError after `end`."""

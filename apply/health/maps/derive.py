@@ -5,11 +5,11 @@ A map's cell is unknown whenever the daemon could not be asked or its answer los
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from math import inf
 from typing import NamedTuple, TypeVar
 
-import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
 
 from apply.health.classify import PathMemory, is_at_rest
 from apply.health.expected import Baseline, agree, expire, forget, observe, prefer, rest
@@ -54,27 +54,25 @@ class Rest(NamedTuple):
     cell: Cell
 
 
-@dataclass(frozen=True)
-class Memory:
+class Memory(Struct, frozen=True):
     """What one poll leaves for the next; empty at start.
 
     `busy_since` (monotonic seconds) says since when the daemon has not been at rest; None if it is.
     """
 
-    paths: Mapping[PathKey, PathMemory] = field(default_factory=dict)
-    suspended: Mapping[str, float] = field(default_factory=dict)
-    shown: Mapping[str, Shown] = field(default_factory=dict)
-    disks: Mapping[str, Disk] = field(default_factory=dict)
+    paths: Mapping[PathKey, PathMemory] = {}
+    suspended: Mapping[str, float] = {}
+    shown: Mapping[str, Shown] = {}
+    disks: Mapping[str, Disk] = {}
     observed: Observed = NOT_OBSERVED
-    told: Mapping[str, Told] = field(default_factory=dict)
+    told: Mapping[str, Told] = {}
     busy_since: float | None = None
     rules: object = None
     """What holds for all maps, as it was for `told` and `resting`."""
-    resting: Mapping[str, Rest] = field(default_factory=dict)
+    resting: Mapping[str, Rest] = {}
 
 
-@dataclass(frozen=True)
-class Derived:
+class Derived(Struct, frozen=True):
     """The cells of one poll, sorted by WWID, with the memory and the baselines to go on with; `truncated` maps were left out."""
 
     cells: list[Cell]
@@ -125,7 +123,7 @@ def _present(
     for wwid, grounds in zip(wwids, zip(*(map(column.get, wwids) for column in columns), strict=True), strict=True):
         old = resting.get(wwid)
         if old and old.grounds == grounds and old.wall <= wall and wall - old.waiting < window and view.now - old.changed < FLAP_SECONDS:
-            cells.append(msgspec.structs.replace(old.cell, observed_at=wall))
+            cells.append(replace(old.cell, observed_at=wall))
             continue
         baseline = before = learned.get(wwid, _NOTHING_LEARNED)
         if view.learning and (lun := view.model.luns.get(wwid)) is not None and lun.enabled:

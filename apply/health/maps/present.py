@@ -116,6 +116,7 @@ def _detail(
         listed = [
             with_disk(path, disk.seen.paths.get(dev), disk.exact.get(dev), disk.told) for path, dev in zip(listed, devices, strict=False)
         ]
+    count = [path.cls for path in found.paths].count
     return MapDetail(
         alias=None if found.map.name == wwid else clean(found.map.name),
         vendor=array_name(found.map.vend),
@@ -123,11 +124,11 @@ def _detail(
         size_bytes=view.sizes.get(wwid) or (disk.seen.size_bytes if disk else None),
         redundancy=verdict.redundancy.value,
         paths=PathCounts(
-            usable=found.count(PathClass.ACTIVE, PathClass.STANDBY, PathClass.MARGINAL),
-            active=found.count(PathClass.ACTIVE),
-            standby=found.count(PathClass.STANDBY),
-            marginal=found.count(PathClass.MARGINAL),
-            failed=found.count(PathClass.FAILED),
+            usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY) + count(PathClass.MARGINAL),
+            active=count(PathClass.ACTIVE),
+            standby=count(PathClass.STANDBY),
+            marginal=count(PathClass.MARGINAL),
+            failed=count(PathClass.FAILED),
             visible=len(found.paths),
             expected=expected.count,
             expected_source=expected.source,

@@ -1,7 +1,9 @@
 """What is known of this host at one poll: the cells of its maps are made from it. Pure."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
+
+from msgspec import Struct, field
 
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model
@@ -11,8 +13,7 @@ from apply.multipathd.topology import Seen, Topology
 from store.codes.entry import MaybeCode
 
 
-@dataclass(frozen=True)
-class HostView:
+class HostView(Struct, frozen=True):
     """Everything that one poll's cells are made from.
 
     `now` is in monotonic seconds, `wall` in unix seconds. `sizes` are the maps' own, `path_sizes` those of their paths by device, as far as
@@ -31,15 +32,15 @@ class HostView:
     expected: Mapping[str, ExpectedNodes]
     topology: Topology | None
     failure: MaybeCode = ""
-    seen: Mapping[str, Seen] = field(default_factory=dict)
-    sizes: Mapping[str, int] = field(default_factory=dict)
-    path_sizes: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    seen: Mapping[str, Seen] = {}
+    sizes: Mapping[str, int] = {}
+    path_sizes: Mapping[str, Mapping[str, int]] = {}
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     outcome: ApplyOutcome | None = None
-    allowed_since: Mapping[str, float] = field(default_factory=dict)
-    peer_sizes: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
-    peer_priorities: Mapping[str, int] = field(default_factory=dict)
+    allowed_since: Mapping[str, float] = {}
+    peer_sizes: Mapping[str, tuple[int, ...]] = {}
+    peer_priorities: Mapping[str, int] = {}
     learning: bool = True
     sessions: frozenset[tuple[str, str]] = frozenset()
     doing: str = ""

@@ -84,7 +84,7 @@ def test_only_cells_that_moved_are_read(monkeypatch: pytest.MonkeyPatch) -> None
 
     def learned(found: CellView) -> Learned:
         read.append(found.id)
-        return Learned(len(found.detail["baseline"]), 0)
+        return len(found.detail["baseline"]), 0
 
     monkeypatch.setattr(peer_sizes, "_learned", learned)
     sizes, peer = PeerSizes(), Peer("n2", cell(A, ["p1"]), cell(B, ["p1"]))

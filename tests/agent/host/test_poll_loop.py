@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -37,11 +38,12 @@ KEY = WWID_PREFIX + W
 class Daemon:
     """Answers from a capture."""
 
-    timeout = 5.0
-
     def __init__(self, capture: str) -> None:
         self.capture = capture
         self.asked = 0
+
+    def conversation(self):
+        return nullcontext(self)
 
     async def ask(self, command: str) -> str:
         folder = CAPTURES / self.capture

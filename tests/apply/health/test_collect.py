@@ -1,10 +1,10 @@
 """The collector: one poll from socket to cells, with what it keeps."""
 
 import asyncio
+import socket
 import threading
 from collections.abc import Iterable, Mapping
 from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,10 +15,18 @@ from apply.health.collect import BASELINES, Context, HealthCollector, acceptance
 from apply.health.expected import Acceptance, Baseline, decode, encode
 from apply.health.nvme import Controller, Subsystem
 from apply.health.outcome import ApplyOutcome, ApplyState
-from apply.health.questions import _Patient
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts
-from apply.multipathd.client import CommandFailed, DaemonDown, DaemonGarbage, DaemonTimeout, MultipathdError, NotInstalled, PermissionDenied
+from apply.multipathd.client import (
+    CommandFailed,
+    DaemonDown,
+    DaemonGarbage,
+    DaemonTimeout,
+    MultipathdClient,
+    MultipathdError,
+    NotInstalled,
+    PermissionDenied,
+)
 from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_facts
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from store.errors import UnavailableError
@@ -253,19 +261,19 @@ async def test_a_daemon_that_reads_its_files_is_busy_for_a_while() -> None:
     assert (await node.poll())[W].state == "unknown", "it has nothing to do, and does not answer"
 
 
-async def test_a_daemon_that_hangs_costs_one_time_out() -> None:
+async def test_a_daemon_that_hangs_costs_one_time_out(tmp_path: Path) -> None:
     node = Node()
     await node.poll()
-
-    async def never(command: str) -> str:
-        node.script.asked.append(command)
-        return await asyncio.get_running_loop().create_future()
-
-    node.collector._questions._client = _Patient(SimpleNamespace(ask=never), lambda: 0.001)
-    node.script.asked.clear()
-    cells = await node.poll()
+    node.collector._questions._conversation = MultipathdClient(str(tmp_path / "s"), tmp_path, 0.001).conversation
+    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as listener:
+        listener.bind(str(tmp_path / "s"))
+        listener.listen()
+        cells = await node.poll()
+        with listener.accept()[0] as first:
+            assert first.recv(100).endswith(b"show daemon\0")
+        with pytest.raises(BlockingIOError):
+            listener.accept()
     assert (cells[W].reasons, cells["node"].detail["daemon"]) == (("daemon-timeout",), "timeout")
-    assert node.script.asked == ["show daemon"]
 
 
 async def test_garbage_in_the_list_of_maps() -> None:
@@ -582,3 +590,41 @@ async def test_the_path_that_a_session_does_not_bring_is_flagged() -> None:
     await node.records.change(BASELINES, {W: encode(Baseline((FIRST, SECOND, lost.replace("10.0.0.1:", "10.0.0.2:"))))})
     node.restart()
     assert (await node.poll())[W].detail["flags"] == []
+
+
+def learning_node() -> Node:
+    node = Node()
+    node.context["model"] = Model(settings=OwnDefaults(learn_window_seconds=100), luns={W: Lun(W)}, empty=False)
+    return node
+
+
+async def poll_with(node: Node, failed: int) -> Baseline:
+    """What is kept after a poll that finds so many paths failed."""
+    node.script.capture = "03_healthy_2paths"
+    node.script.answers["show maps json"] = node.script.answers["show maps json"].replace('"ready"', '"faulty"', failed)
+    await node.poll()
+    return (await node.baselines())[W]
+
+
+async def test_the_end_of_a_wait_is_kept_at_once_and_its_beginning_within_a_minute() -> None:
+    node = learning_node()
+    assert [len((await poll_with(node, failed)).candidates) for failed in (0, 1, 0, 1, 0, 0, 1, 0)] == [2, 0, 0, 0, 0, 2, 0, 0]
+
+
+@pytest.mark.parametrize("restart", range(1, 15))
+async def test_a_restart_never_makes_a_path_expected_sooner_and_what_is_expected_is_kept(restart: int) -> None:
+    node, learned = learning_node(), []
+    for number in range(17):
+        if number == restart:
+            node.restart()
+        kept = await poll_with(node, int(number == 1))
+        assert kept.identities == (await node.collector.baselines())[W].identities
+        learned.append(len(kept.identities))
+    assert not any(learned[:10]) and learned.index(2) >= 12
+    assert restart < 6 or learned[10:13] == [1, 1, 2], "after a minute the waits were kept"
+
+
+async def test_an_outcome_that_stays_the_same_grows_old() -> None:
+    node = Node()
+    node.context["outcome"] = ApplyOutcome(ApplyState.PENDING, "d", since=1e9)
+    assert [(await node.poll())["config"].state for _ in range(6)] == ["pending"] * 5 + ["degraded"]

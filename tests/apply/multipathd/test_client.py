@@ -20,7 +20,6 @@ from apply.multipathd.client import (
     KEPT_ANSWERS,
     MAX_COMMAND_BYTES,
     MAX_REPLY_BYTES,
-    QUEUE_FULL_SECONDS,
     CommandFailed,
     DaemonDown,
     DaemonGarbage,
@@ -31,6 +30,7 @@ from apply.multipathd.client import (
     PermissionDenied,
     socket_address,
 )
+from apply.multipathd.connection import QUEUE_FULL_SECONDS
 from store.errors import UsageError
 
 pytestmark = pytest.mark.anyio
@@ -314,3 +314,36 @@ async def test_a_long_answer_says_the_same_whatever_came_before(tmp_path: Path, 
         for number in range(KEPT_ANSWERS + 1):
             await answer(frame(usual), f"show {number}")
         assert len(asking._answers) <= KEPT_ANSWERS
+
+
+async def echoes(request: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    """Any number of questions; `late` is answered only when the next one comes."""
+    while True:
+        if request == b"late\0":
+            await reader.readexactly(1)
+        writer.write(frame(request))
+        request = await reader.readexactly(*struct.unpack("@N", await reader.readexactly(8)))
+
+
+@pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
+def test_a_conversation_has_one_connection_until_an_answer_is_late_which_is_waited_for_once(tmp_path: Path, run: Any) -> None:
+    async def converse() -> list[bytes]:
+        async with server(tmp_path / "s", echoes) as firsts:
+            with MultipathdClient(str(tmp_path / "s"), tmp_path, 0.3).conversation() as daemon:
+                assert [await daemon.ask(word) for word in "abc"] == [*"abc"]
+                with pytest.raises(DaemonTimeout):
+                    await daemon.ask("late")
+                assert await daemon.ask("d") == "d"
+        return firsts
+
+    assert run(converse()) == [b"a\0", b"d\0"]
+
+
+async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_stopped(tmp_path: Path, monkeypatch: Any) -> None:
+    async with server(tmp_path / "s", sends(frame(b"ok\0"))) as requests:
+        with MultipathdClient(str(tmp_path / "s"), tmp_path).conversation() as daemon:
+            assert [await daemon.ask(word) for word in "ab"] == ["ok", "ok"]
+            monkeypatch.setattr("apply.multipathd.listener.Listener.stopped", lambda _: True)
+            with pytest.raises(DaemonDown, match="is stopped"):
+                await daemon.ask("c")
+    assert requests == [b"a\0", b"b\0"]

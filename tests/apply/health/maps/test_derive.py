@@ -1,10 +1,10 @@
 """The cells of a node, from captures of the real daemon and from made-up topologies."""
 
-import dataclasses
 from collections.abc import Sequence
 from pathlib import Path as FilePath
 from typing import Any
 
+import msgspec
 import pytest
 
 from apply.cells.multipath_map import ToldAcceptance
@@ -27,7 +27,9 @@ def captured(name: str, now: float, **changes: Any) -> HostView:
     # The captured listing has the columns of the tools' own test format; ours are picked from it.
     rows = [line.split("|") for line in (folder / "paths_raw_format.out").read_text().splitlines()]
     seen = parse_paths("".join(f"{r[0]}|{r[1]}|{r[2]}|{r[9]}|{r[12]}|{r[10]}|{r[8]}\n" for r in rows))
-    return dataclasses.replace(view([], now), topology=parse((folder / "maps.json.out").read_bytes()), seen=seen, sizes=sizes, **changes)
+    return msgspec.structs.replace(
+        view([], now), topology=parse((folder / "maps.json.out").read_bytes()), seen=seen, sizes=sizes, **changes
+    )
 
 
 def test_a_healthy_map_in_full() -> None:
@@ -299,7 +301,7 @@ def test_a_map_that_is_missing_stays_so_while_the_daemon_reads_its_files() -> No
 @pytest.mark.parametrize(("failure", "shown"), [("daemon-down", "pending"), ("not-installed", "pending"), ("daemon-timeout", "missing")])
 def test_only_a_daemon_that_was_gone_has_its_time_to_start_anew(failure: str, shown: str) -> None:
     busy = view([], 0.0, doing="configure")
-    polls = poll(busy, view(None, 50.0, failure=failure), dataclasses.replace(busy, now=61.0))
+    polls = poll(busy, view(None, 50.0, failure=failure), msgspec.structs.replace(busy, now=61.0))
     assert [cell(d).state for d in polls] == ["pending", "unknown", shown]
 
 
@@ -317,7 +319,7 @@ def test_a_map_is_not_missing_where_it_is_not_expected() -> None:
 @pytest.mark.parametrize("code", ["daemon-timeout", "daemon-garbage", "daemon-down", "not-installed"])
 def test_all_is_unknown_when_the_daemon_cannot_be_asked(code: str) -> None:
     healthy = view([a_map(fc("sda"), fc("sdb")), a_map(fc("sdc"), wwid="36other")])
-    derived = poll(healthy, view(None, 10.0, failure=code), view(None, 20.0, failure=code), dataclasses.replace(healthy, now=30.0))
+    derived = poll(healthy, view(None, 10.0, failure=code), view(None, 20.0, failure=code), msgspec.structs.replace(healthy, now=30.0))
     for one in derived[1:3]:
         assert [(c.id, c.state, c.reasons) for c in one.cells] == [(W, "unknown", (code,)), ("36other", "unknown", (code,))]
         assert cell(one).detail["last"]["state"] == "healthy"
@@ -351,13 +353,13 @@ def test_unknown_from_the_start_shows_what_was_carried_before() -> None:
 
 def test_a_cut_answer_makes_unknown_and_never_missing() -> None:
     both = view([a_map(fc("sda"), fc("sdb")), a_map(fc("sdc"), wwid="36other")])
-    cut = dataclasses.replace(both, now=10.0, topology=Topology((a_map(fc("sdc"), wwid="36other"),), complete=False))
+    cut = msgspec.structs.replace(both, now=10.0, topology=Topology((a_map(fc("sdc"), wwid="36other"),), complete=False))
     derived = poll(both, cut)
     assert [(c.id, c.state) for c in derived[1].cells] == [(W, "unknown"), ("36other", "unexpected")]
-    lost = dataclasses.replace(cut, topology=Topology((a_map(fc("sda"), fc("sdb")),), unreadable=frozenset({"36other"})))
+    lost = msgspec.structs.replace(cut, topology=Topology((a_map(fc("sda"), fc("sdb")),), unreadable=frozenset({"36other"})))
     derived = poll(both, lost)
     assert [(c.id, c.state) for c in derived[1].cells] == [(W, "healthy"), ("36other", "unknown")]
-    stranger_lost = dataclasses.replace(cut, topology=Topology((a_map(fc("sda"), fc("sdb")),), complete=False))
+    stranger_lost = msgspec.structs.replace(cut, topology=Topology((a_map(fc("sda"), fc("sdb")),), complete=False))
     derived = poll(both, stranger_lost)
     assert [(c.id, c.state) for c in derived[1].cells] == [(W, "healthy"), ("36other", "unknown")]
 

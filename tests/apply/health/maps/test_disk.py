@@ -1,8 +1,8 @@
 """What the paths of a map say of the disk behind them, and what that means."""
 
-import dataclasses
 from typing import Any
 
+import msgspec
 import pytest
 
 from apply.cells.multipath_map import MapDetail
@@ -112,5 +112,5 @@ def test_lun_numbers() -> None:
 
 def test_a_path_that_says_nothing_of_its_disk_is_no_other_disk() -> None:
     seen = said("0:0:0:1 64G SN1 PURE,FA", "#:#:#:# 0 [undef] ##,##")
-    found = only(dataclasses.replace(view(BOTH, sizes={W: 64 << 30}), **seen))
+    found = only(msgspec.structs.replace(view(BOTH, sizes={W: 64 << 30}), **seen))
     assert judged(found) == ("healthy", (), [])

@@ -5,6 +5,7 @@ import itertools
 from collections.abc import Mapping
 from typing import Any
 
+import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -90,9 +91,9 @@ def compare(polls: list[dict[str, Any]]) -> Memory:
         present |= each
         now += present["seconds"]
         seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
-        seen = dataclasses.replace(seen, wall=seen.wall - present["set_back"])
+        seen = msgspec.structs.replace(seen, wall=seen.wall - present["set_back"])
         found = derive(seen, memory, known)
-        anew = derive(seen, dataclasses.replace(memory, observed=NOT_OBSERVED, told={}, resting={}), known)
+        anew = derive(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, told={}, resting={}), known)
         assert found.cells == anew.cells and found.baselines == anew.baselines
         memory, known = found.memory, found.baselines
         assert (memory.paths, memory.shown, memory.disks) == (anew.memory.paths, anew.memory.shown, anew.memory.disks)
@@ -140,7 +141,7 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive(seen, dataclasses.replace(before.memory, told={}, resting={}), before.baselines).cells
+        anew = derive(seen, msgspec.structs.replace(before.memory, told={}, resting={}), before.baselines).cells
         assert derive(seen, before.memory, before.baselines).cells == anew
         assert anew == before.cells or not same_for_health(one, other)
 
