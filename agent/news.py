@@ -30,6 +30,7 @@ class News:
         self._keys: set[str] = set()
         self._health: set[str] = set()
         self._settled = False
+        self._deeds: list[Callable[[], None]] = []
         self._timer: asyncio.TimerHandle | None = None
         self._due = math.inf
         self._rests_until = 0.0
@@ -51,12 +52,21 @@ class News:
                 self._timer.cancel()
             self._due, self._timer = due, self._loop.call_later(due - now, self.tell)
 
+    def afterwards(self, deed: Callable[[], None]) -> None:
+        """Do this when the edits that wait are told; now, if there are none."""
+        if self._keys:
+            self._deeds.append(deed)
+        else:
+            deed()
+
     def tell(self) -> None:
         """Tell what waits."""
         if self._timer is not None:
             self._timer.cancel()
             change = Publish(frozenset(self._keys), frozenset(self._health), settled=self._settled)
             self._keys, self._health, self._settled, self._timer, self._due = set(), set(), False, None, math.inf
+            while self._deeds:
+                self._deeds.pop(0)()
             self._hand_over(change)
 
     def _hand_over(self, change: Publish) -> None:

@@ -1,6 +1,6 @@
 """The application: the table of operations as routes, access checked in one place, the OpenAPI document made from the same table."""
 
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 import msgspec
@@ -141,7 +141,7 @@ class _Endpoint:
                 await self._answer(operation, request, send)
         finally:
             if operation.digest:  # an edit does not wait for its line
-                _note_write(operation, request, client)
+                self._node.news.afterwards(partial(_note_write, operation, request, client))
 
     async def _answer(self, operation: Operation, request: Request, send: Send) -> None:
         if not operation.at_once:

@@ -116,7 +116,7 @@ class Picture(Told):
         if change.keys:
             self._config = None
         self._unread |= change.health
-        if change.health or change.keys:
+        if change.health:
             streams = self._engine.exchange.streams
             if self._inferred.look(streams) | self.proxmox.look(streams):
                 self._config = None

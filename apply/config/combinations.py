@@ -17,6 +17,8 @@ MARGINAL = (
     "marginal-path-err-recheck-gap-time",
 )
 SAN_PATH_ERR = ("san-path-err-threshold", "san-path-err-forget-rate", "san-path-err-recovery-time")
+_COMBINED = frozenset({"prio", "prio-args", *MARGINAL, *SAN_PATH_ERR})
+"""The options of a LUN that a problem can name."""
 PRIO_NEEDS_ARGS = frozenset({"weightedpath", "path_latency", "datacore", "iet"})
 DEV_LOSS_WITHOUT_FAST_FAIL = 600
 """The longest dev_loss_tmo (seconds) that the kernel takes while fast_io_fail_tmo is off."""
@@ -28,6 +30,8 @@ def check_section(key: str, options: Mapping[str, str], defaults: Mapping[str, s
 
     `defaults` are the options that hold where a LUN says nothing (empty for `defaults` itself).
     """
+    if key != DEFAULTS and _COMBINED.isdisjoint(options):
+        return []
     problems = [*_prio(key, options), *_path_errors(key, options, defaults)]
     if key == DEFAULTS:
         problems += [*_polling(options), *_timeouts(options)]

@@ -136,7 +136,7 @@ class Authoring:
             return LEFT, "this node has left the cluster: it is read-only"
         if continuity is Continuity.CLONED:
             return CLONED, "another process runs with this node's keys, and the cluster listens to that one: this one is read-only"
-        if self._intake.own_pending.total() + behind >= limit("pending_local_edits"):
+        if self._intake.own_count + behind >= limit("pending_local_edits"):
             return "busy", "too many edits wait for the disk: try again"
         if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):
             # Its context would cover what it does not know: it would replace that unseen, and nobody would hear of a conflict.

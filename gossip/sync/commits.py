@@ -113,7 +113,8 @@ class Commits:
         own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request(signed) in self._requests]
         served = self.early.committed(batch, now_ms)
         if own:
-            self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in served])
+            if not served.issuperset(self._mesh.peers):
+                self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in served])
             self._pull.announce(own[-1].raw, now_ms)
         for signed in own:
             state.effects.append(Accepted(self._requests.pop(_request(signed)), signed.dot))

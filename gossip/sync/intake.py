@@ -82,6 +82,11 @@ class Intake:
         return Counter(dot.actor for dot in self._made)
 
     @property
+    def own_count(self) -> int:
+        """The same in all."""
+        return len(self._made)
+
+    @property
     def own_lamport(self) -> int:
         """The greatest Lamport number among the edits that this process made and that are not committed yet; 0 if there are none."""
         return max((s.edit.lamport for s in (*self.in_flight, *self._own) if s.dot in self._made), default=0)

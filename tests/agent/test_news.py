@@ -17,10 +17,11 @@ async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
     news = News(first.append, later.put_nowait, lambda _: False)
     news.publish(keys("wwid/a", settled=True))
     news.publish(keys("wwid/b"))
+    news.afterwards(first.clear)
     assert len(first) == 2 and later.empty()
     assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", "wwid/b", settled=True)
     news.tell()
-    assert later.empty()
+    assert later.empty() and not first
 
 
 @pytest.mark.parametrize(
