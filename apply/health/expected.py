@@ -86,6 +86,8 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
     candidates = {name: start for name, start in sorted(since.items()) if name not in ready}
     if not ready and candidates == baseline.candidates:
         return baseline
+    if not ready and not baseline.successors:
+        return msgspec.structs.replace(baseline, candidates=candidates)
     successors = _successors(baseline, usable, ready)
     return msgspec.structs.replace(baseline, identities=_union(baseline.identities, ready), candidates=candidates, successors=successors)
 

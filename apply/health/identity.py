@@ -15,7 +15,7 @@ _UNKNOWN = ("", "[undef]", "(null)", "-")
 
 def identity(path: Path, facts: PathFacts, hcil: str = "") -> PathIdentity:
     """The identity of one path, without the count. `hcil` is its H:C:T:L if known."""
-    if _known(path.host_wwpn) and _known(path.target_wwpn):
+    if path.host_wwpn not in _UNKNOWN and path.target_wwpn not in _UNKNOWN:
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
     if path.dev.startswith("nvme"):
         address = facts.nvme_address(path.dev)

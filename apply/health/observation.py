@@ -41,12 +41,12 @@ class MapView:
     @cached_property
     def usable(self) -> frozenset[str]:
         """The identities of the paths that can serve I/O, now or after a failover."""
-        return frozenset(view.id for view in self.paths if view.cls in USABLE)
+        return frozenset({view.id for view in self.paths if view.cls in USABLE})
 
     @cached_property
     def best_priority(self) -> int:
         """The highest priority of the paths that serve I/O; 0 if none has one."""
-        return max((view.path.pri for view in self.paths if view.cls in SERVING), default=0)
+        return max([view.path.pri for view in self.paths if view.cls in SERVING], default=0)
 
     def count(self, *classes: PathClass) -> int:
         """How many paths are of one of `classes`."""
@@ -80,7 +80,8 @@ class Observed(Struct, frozen=True):
         moved = differing(old.tokens, now.tokens)
         touched = (wwid for wwid, devs in self.steady.items() if not moved.isdisjoint(devs)) if moved else ()
         restless = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
-        return differing(old.maps, now.maps).union(differing(old.seen, now.seen), differing(old.known, now.known), touched, restless)
+        pairs = ((old.maps, now.maps), (old.seen, now.seen), (old.known, now.known))
+        return {*touched, *restless}.union(*[differing(before, after) for before, after in pairs if before != after])
 
 
 NOT_OBSERVED = Observed({}, {}, {}, {}, Sources({}, {}, {}, {}))
@@ -124,7 +125,7 @@ def observe_maps(
 
 def _devices(found: Map, there: Collection[str]) -> tuple[str, ...]:
     """Those of its paths; and its own if one of them is not there, for whether that is gone depends on it."""
-    devs = tuple(path.dev for group in found.path_groups for path in group.paths)
+    devs = tuple([path.dev for group in found.path_groups for path in group.paths])
     return devs if all(dev in there for dev in devs) else (*devs, found.sysfs)
 
 
@@ -150,7 +151,7 @@ def _paths(
     groups = {id(path): group for group, path in grouped}
     gone = partial(facts.gone, sysfs=found.sysfs, wwid=found.uuid)
     views, memory = [], {}
-    for name, path in identities((path for _, path in grouped), facts, hcil, gone, known):
+    for name, path in identities([path for _, path in grouped], facts, hcil, gone, known):
         raw, reason = path_class(path)
         key = (found.uuid, name)
         cls, memory[key] = settle(raw, before.get(key), now)

@@ -1,6 +1,7 @@
 """The cell of a map that multipathd has. Pure."""
 
 import re
+from functools import lru_cache
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -15,7 +16,7 @@ from apply.health.maps.disk import Disk, DiskFaults, array_name, differs, disk_f
 from apply.health.maps.expectation import compared, expectation
 from apply.health.maps.priorities import is_optimized
 from apply.health.maps.view import HostView
-from apply.health.observation import MapView, PathView
+from apply.health.observation import MapView
 from apply.multipathd.topology import clean
 from store.codes.entry import Code
 from store.codes.maps import (
@@ -110,7 +111,7 @@ def _detail(
 ) -> MapDetail:
     """What is told of a map beside its state, its flags, and whether it should be there."""
     wwid = found.map.uuid
-    listed = [_listed(path) for path in found.paths[:MAX_PATHS_LISTED]]
+    listed = [_listed(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in found.paths[:MAX_PATHS_LISTED]]
     if disk is not None and differs(disk.told):
         devices = (path.path.dev for path in found.paths)
         listed = [
@@ -143,9 +144,9 @@ def _detail(
     )
 
 
-def _listed(path: PathView) -> ListedPath:
-    words = path.path
-    return ListedPath(path.id, path.cls.value, path.group, clean(words.chk_st), clean(words.dm_st), clean(words.dev_st))
+@lru_cache(maxsize=256)  # the LUNs of an array share their ways, and how these fare
+def _listed(name: str, cls: PathClass, group: int, checker: str, mapper: str, device: str) -> ListedPath:
+    return ListedPath(name, cls.value, group, clean(checker), clean(mapper), clean(device))
 
 
 def _measures(found: MapView) -> MapMeasures:
