@@ -134,9 +134,11 @@ class Exchange:
         first, last = digest.span
         content, beats = [], {}
         for name, stream in self.streams.items():
+            if name < first or (last and name > last) or name == asker:
+                continue
             head = stream.head
             position = (head.epoch, head.seq)
-            if name == asker or name < first or (last and name > last) or digest.refused.get(name) == position:
+            if digest.refused.get(name) == position:
                 continue
             theirs = digest.health.get(name)
             if theirs is None or name in again or theirs.actor_tag != head.actor[:4] or (theirs.epoch, theirs.seq) < position:

@@ -5,9 +5,11 @@ import itertools
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, Protocol
+
+import msgspec
 
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
@@ -87,8 +89,7 @@ class RemakingTransport(Transport, Protocol):
         """Close the connection to the peer and open it again."""
 
 
-@dataclass(frozen=True, slots=True)
-class Trace:
+class Trace(msgspec.Struct, frozen=True, gc=False):
     """When something became true on this node: CLOCK_MONOTONIC nanoseconds, comparable between processes of one host."""
 
     cursor: int

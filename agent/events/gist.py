@@ -1,9 +1,10 @@
 """Whether a node's new health can lead to an event: if not, no row is worked out for it. In doubt it can."""
 
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 
 from agent.judgement.maps import JudgedDetail
-from store.health.cells import MULTIPATH_MAP, CellView
+from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
 from store.health.matrix import CellState
 from store.health.streams import Held, changed_keys
 
@@ -20,11 +21,21 @@ class Gist(JudgedDetail, frozen=True):
     baseline: Sequence[str] = []
 
 
+def _gist(cell: CellView) -> Gist:
+    return _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
+
+
+@lru_cache(maxsize=128)
+def _unpacked(cell: PackedCell) -> Gist:
+    """What is new in one comparison is old in the next."""
+    return cell.read(Gist)
+
+
 def same_gist(was: CellView | None, now: CellView | None) -> bool:
     """Whether two cells of one map, both known, differ in nothing that events tell."""
     if was is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
         return False
-    return was.state == now.state and was.reasons == now.reasons and was.read(Gist) == now.read(Gist)
+    return was.state == now.state and was.reasons == now.reasons and _gist(was) == _gist(now)
 
 
 def uneventful(before: Entries, after: Entries) -> bool:

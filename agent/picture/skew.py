@@ -35,7 +35,7 @@ class ClockSkew:
                 self._samples.pop(name, None)
                 self._newest.pop(name, None)
                 continue
-            newest = max([cell.observed_at for cell in stream.cells()] or [0.0])
+            newest = max([held.cell.observed_at for held in stream.entries.values()] or [0.0])
             before = self._newest.get(name)
             self._newest[name] = newest
             if before is not None and newest > before and stream.fresh:

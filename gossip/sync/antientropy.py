@@ -84,7 +84,7 @@ class AntiEntropy:
         """Whether something waits for its moment."""
         if self.unanswered or self._announcements or self.echoes:
             return True
-        return bool(not self._intake.in_flight and (self.lacking or self._intake.waiting) and self._missed.goes_on and self._having())
+        return bool((self.lacking or self._intake.waiting) and self._missed.goes_on and self._having())
 
     # -- asking -------------------------------------------------------------------------------------------------------
 

@@ -176,13 +176,14 @@ class ZeroMQTransport:
     def _receive_batch(self) -> bool:
         receive = self._listener.recv
         counters = self.counters
-        end = time.monotonic() + RECEIVE_SECONDS
+        end, likely = time.monotonic() + RECEIVE_SECONDS, True
         while time.monotonic() < end:
             if self._closed:
                 return False
-            if not int(self._listener.get(zmq.EVENTS)) & _READABLE:  # asking costs less than zmq.Again does
+            if not likely and not int(self._listener.get(zmq.EVENTS)) & _READABLE:  # asking costs less than zmq.Again does
                 self._guard.drained()
                 return False
+            likely = False
             try:
                 header = receive(zmq.NOBLOCK, False, False)
             except zmq.Again:

@@ -4,7 +4,7 @@ import hashlib
 import sys
 import zlib
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol, cast
+from typing import Any, Protocol
 
 import msgspec
 
@@ -186,7 +186,7 @@ def packed_as(cell: Cell, body: bytes) -> PackedCell:
     """The small form of a cell with this `canonical_body`, `squeezed` or not."""
     if not cell.detail and not cell.measures:
         body = b""
-    reasons = cast("tuple[Code, ...]", tuple(map(sys.intern, cell.reasons)))
+    reasons: Any = tuple(map(sys.intern, cell.reasons))
     return PackedCell(sys.intern(cell.kind), sys.intern(cell.id), sys.intern(cell.state), reasons, float(cell.observed_at), body)
 
 

@@ -304,11 +304,10 @@ class HealthStream:
         for entry in delta.cells:
             if entry.seq > delta.head.seq:
                 return Merge.MISMATCH
-            key = entry.cell.key
-            old = entries.get(key)
+            old = entries.get((entry.cell.kind, entry.cell.id))
             if old is None or old.seq < entry.seq:
                 held = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
-                entries[held.cell.key] = held  # its key is made of the names that are kept once
+                entries[held.cell.kind, held.cell.id] = held  # its key is made of the names that are kept once
         if map_hash(entries.values()) != delta.map_hash or sum([e.size for e in entries.values()]) != delta.size:
             return Merge.MISMATCH
         if len(entries) > limit("stream_cells"):

@@ -14,21 +14,24 @@ from gossip.events import Publish
 NOW = 1_800_000_000.0
 
 
+def entries(*times: float) -> dict[int, Any]:
+    return {number: SimpleNamespace(cell=SimpleNamespace(observed_at=at)) for number, at in enumerate(times)}
+
+
 class Fake:
     """An engine with one other node, whose newest cell and age the test sets."""
 
     later = 0.0
 
     def __init__(self) -> None:
-        self.cells = [SimpleNamespace(observed_at=NOW - 900.0)]
         self.age_ms = 0
-        stream = SimpleNamespace(fresh=True, cells=lambda: self.cells, age_ms=lambda _: self.age_ms)
+        stream = SimpleNamespace(fresh=True, entries=entries(NOW - 900.0), age_ms=lambda _: self.age_ms)
         self.streams: dict[str, Any] = {"n2": stream}
         self.identity = SimpleNamespace(name="n1")
         self.exchange = SimpleNamespace(streams=self.streams)
 
     def told(self, clocks: ClockSkew, observed_at: float, *, age_ms: int = 0) -> None:
-        self.cells = [SimpleNamespace(observed_at=observed_at), SimpleNamespace(observed_at=0.0)]
+        self.streams["n2"].entries = entries(observed_at, 0.0)
         self.age_ms = age_ms
         clocks.news(Publish(health=frozenset({"n1", "n2"})))
 
