@@ -122,6 +122,7 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                     notify("STOPPING=1")
                     listeners.close()
                 log.info("stopping" if stopping.is_set() else "starting again with new keys")
+                node.news.tell()
                 server.finish()
                 for port in ports:
                     port.finish()
@@ -223,7 +224,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
                 guard.follow(engine.replica.registry.active)
 
-        told = News(shown, followed, lambda key: engine.replica.fold.in_conflict(key))
+        told = News(shown, followed, lambda key: engine.replica.fold.in_conflict(key), birth.name)
         stack.callback(told.tell)
 
         def alarmed(alarm: Alarm) -> None:

@@ -14,7 +14,7 @@ from store.document import WWID_PREFIX
 
 GATHER_SECONDS = 0.02
 HEALTH_REST_SECONDS = 0.3
-"""Less than lies between two pushes of one node: followers miss none."""
+"""Less than lies between two pushes of one node: followers miss none. This node's `own` health never waits."""
 
 Listener = Callable[[Publish], None]
 
@@ -22,7 +22,8 @@ Listener = Callable[[Publish], None]
 class News:
     """Tells `first` at once and `followers` in the same order, some of it a little later."""
 
-    def __init__(self, first: Listener, followers: Listener, in_conflict: Callable[[str], bool]) -> None:
+    def __init__(self, first: Listener, followers: Listener, in_conflict: Callable[[str], bool], own: str) -> None:
+        self._own = own
         self._first = first
         self._followers = followers
         self._in_conflict = in_conflict
@@ -79,6 +80,6 @@ class News:
         for key in change.keys:
             if not key.startswith(WWID_PREFIX) or self._in_conflict(key):
                 return now
-        if change.standing or bool(change.keys) is bool(change.health):
+        if change.standing or self._own in change.health or bool(change.keys) is bool(change.health):
             return now
         return now + GATHER_SECONDS if change.keys or change.settled else self._rests_until

@@ -197,6 +197,11 @@ class Engine:
         return self._authoring.continuity(caught_up=self.caught_up)
 
     @property
+    def outcome_unknown(self) -> bool:
+        """Whether an edit of this node may be in force elsewhere that it could not commit, and has not fetched back."""
+        return self._commits.outcome_unknown and not self.caught_up
+
+    @property
     def diverged(self) -> set[str]:
         """The peers that have the same edits and another state."""
         return self._upkeep.diverged
@@ -352,6 +357,7 @@ class Engine:
         if self.caught_up is not self._settled:
             self._settled = not self._settled
             if self._settled:
+                self._commits.outcome_unknown = False
                 self._state.publish_settled()
         return self._drain()
 

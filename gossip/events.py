@@ -189,7 +189,7 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """The local edit was not made. `code` is stable, `message` one line."""
+    """The local edit is not committed here, and nowhere else unless the code is `outcome-unknown`. `code` is stable, `message` one line."""
 
     request: int
     code: str

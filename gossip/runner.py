@@ -211,7 +211,7 @@ class Runner:
         kind: str = CHANGE,
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
     ) -> Dot:
-        """Make one edit; returns its dot once it is durable and folded. PathmeshError with the engine's code if it was not made."""
+        """Make one edit; returns its dot once it is durable and folded. PathmeshError with the engine's code if it is not."""
         (dot,) = await self.submit_parts([LocalEdit(0, changes, time.time(), reason, kind, covers or {})])
         return dot
 

@@ -26,8 +26,9 @@ from apply.options.problems import Problem
 from gossip.engine import Engine
 from gossip.events import LocalEdit
 from gossip.runner import Runner
+from store.codes.cluster import STORAGE_FAILED
 from store.document import OVERRIDES, Changes, Options, in_document, is_config_key
-from store.errors import ConflictError, UsageError
+from store.errors import ConflictError, UnavailableError, UsageError
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
 from store.replica.members import Role
@@ -184,7 +185,7 @@ class Writer:
 
         `known`: these values were stored once. Of an option that does nothing it is told then, and nothing is refused for it.
 
-        Raises StaleDigest, ConflictOpen, Refused, or the engine's refusal; then nothing has changed.
+        Raises StaleDigest, ConflictOpen, Refused, or the engine's refusal; then nothing has changed, unless it is `outcome-unknown`.
         """
 
         def prepared() -> Changes:
@@ -310,6 +311,9 @@ class Writer:
         if made.errors:
             raise Refused(made.errors)
         edits = [_edit(part, reason, kind, covers) for part in made.parts]
+        if not edits and self._engine.outcome_unknown:  # it may be meant to take that edit back
+            message = "this changes nothing here, but other nodes may have an edit that this node's disk did not take: nothing was written"
+            raise UnavailableError(message, code=STORAGE_FAILED, hint="write on another node")
         if len(edits) > 1:
             edits = [replace(edit, reason=_part(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
         dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()

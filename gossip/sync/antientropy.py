@@ -137,7 +137,7 @@ class AntiEntropy:
                 answer=answer,
                 whole=tuple(sorted(self.whole)),
                 refused=state.exchange.refused,
-                hears=peer.sessions.alive(now_ms) if self._intake.stands_in != peer.actor else b"",  # that would vouch for it
+                hears=b"" if self._intake.has_of(peer.actor) else peer.sessions.alive(now_ms),  # that would vouch for it
                 behind=state.replica.unknown_kinds > 0 or bool(state.damaged),
                 yours=dict(peer.was) if full and peer.was is not None else {},
             ),

@@ -34,6 +34,8 @@ class Commits:
         self._pull = pull
         self._authoring = authoring
         self.early = EarlyEdits(state, mesh, intake, pull)
+        self.outcome_unknown = False
+        """An edit left early and its commit failed; the engine ends this when it has caught up."""
         self._requests: dict[bytes, int] = {}
         """The requests that are not answered yet, by the edit that was made for each."""
         self._disk_failed = False
@@ -123,8 +125,9 @@ class Commits:
     def failed(self, event: CommitFailed) -> None:
         """Nothing of the batch is durable: it is lost, and so is what this node made on top of it."""
         self._state.counters["commits_failed"] += 1
-        if (sent := self.early.sent) is not None and event.batch[0] == sent:
+        if (sent := self.early.sent) is not None and event.batch[0] == sent and _request(sent) in self._requests:
             self.early.failed()
+            self.outcome_unknown = True
             self._authoring.gave_away(sent.dot)
             self._pull.lost()
             why = f"{event.why}; the outcome is unknown: other nodes were sent the edit, and if one has it, it counts"

@@ -47,8 +47,6 @@ class Intake:
         self._made: set[Dot] = set()
         """What this process made of all that is not committed. Another process may write under the same identity."""
         self.in_flight: tuple[SignedEdit, ...] = ()
-        self.stands_in: Actor | None = None
-        """The member whose early edit is in flight."""
 
     def rebase(self, replica: Replica) -> None:
         """Go on with another replica; what was held back is asked for again if it is still missing."""
@@ -74,7 +72,7 @@ class Intake:
     @property
     def lacks(self) -> bool:
         """Whether edits of others came and are not committed yet."""
-        return bool(self._held or self.stands_in or (self.in_flight and any(signed.dot not in self._made for signed in self.in_flight)))
+        return bool(self._held or (self.in_flight and any(signed.dot not in self._made for signed in self.in_flight)))
 
     @property
     def own_pending(self) -> Counter[Actor]:
@@ -90,6 +88,10 @@ class Intake:
     def own_lamport(self) -> int:
         """The greatest Lamport number among the edits that this process made and that are not committed yet; 0 if there are none."""
         return max((s.edit.lamport for s in (*self.in_flight, *self._own) if s.dot in self._made), default=0)
+
+    def has_of(self, owner: Actor) -> bool:
+        """Whether an edit of this member came and is not committed yet."""
+        return bool(self.in_flight or self._held) and any(signed.edit.owner == owner for signed in (*self.in_flight, *self.edits))
 
     def offer(self, raws: Iterable[bytes], lets: Callable[[SignedEdit], bool] = lambda _: True) -> Offered:
         """Take edits from a peer, of the new ones those that `lets` lets in now."""
@@ -142,7 +144,7 @@ class Intake:
             return False
         if self._replica.admit(signed, signer=signer) is not Admission.READY or not lets(signed):
             return False
-        self.in_flight, self.stands_in = (signed,), signed.edit.owner
+        self.in_flight = (signed,)
         return True
 
     def add_own(self, signed: SignedEdit) -> None:
@@ -200,11 +202,11 @@ class Intake:
     def landed(self) -> None:
         """The batch in flight is durable."""
         self._made.difference_update(signed.dot for signed in self.in_flight)
-        self.in_flight, self.stands_in = (), None
+        self.in_flight = ()
 
     def failed(self) -> tuple[SignedEdit, ...]:
         """The batch in flight is lost. So are this node's own edits behind it, which build on it: these are returned."""
-        self.in_flight, self.stands_in = (), None
+        self.in_flight = ()
         lost, self._own = tuple(self._own), []
         self._made.clear()
         return lost

@@ -14,7 +14,7 @@ def keys(*names, **more):
 
 async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
     first, later = [], asyncio.Queue()
-    news = News(first.append, later.put_nowait, lambda _: False)
+    news = News(first.append, later.put_nowait, lambda _: False, "me")
     news.publish(keys("wwid/a", settled=True))
     news.publish(keys("wwid/b"))
     news.afterwards(first.clear)
@@ -30,7 +30,7 @@ async def test_changed_luns_reach_the_picture_at_once_and_followers_together():
 )
 async def test_other_news_neither_waits_nor_overtakes(other):
     later = []
-    news = News(lambda _: None, later.append, "wwid/both".__eq__)
+    news = News(lambda _: None, later.append, "wwid/both".__eq__, "me")
     news.publish(keys("wwid/a"))
     news.publish(other)
     assert later == [keys("wwid/a"), other]
@@ -39,9 +39,11 @@ async def test_other_news_neither_waits_nor_overtakes(other):
 async def test_health_is_told_at_once_unless_it_follows_hard_upon_other_health(monkeypatch):
     monkeypatch.setattr("agent.news.HEALTH_REST_SECONDS", 600)
     later = asyncio.Queue()
-    news = News(lambda _: None, later.put_nowait, lambda _: False)
+    news = News(lambda _: None, later.put_nowait, lambda _: False, "me")
     for name in ("n1", "n2", "n3"):
         news.publish(keys(health={name}))
     assert later.get_nowait() == keys(health={"n1"}) and later.empty()
     news.publish(keys("wwid/a"))
     assert await asyncio.wait_for(later.get(), 30) == keys("wwid/a", health={"n2", "n3"}), "an edit does not wait for the rest's end"
+    news.publish(keys(health={"me"}))
+    assert later.get_nowait() == keys(health={"me"})

@@ -124,8 +124,9 @@ def commit_fails(story):
     story["n1"].full_until = story.world.now + 3_000
     assert story.refused("n1", LUN, EARLY) == "outcome-unknown"
     story.wait(1)
-    assert story.refused("n1", LUN, NEXT) == "storage-failed"
+    assert story.refused("n1", LUN, NEXT) == "storage-failed" and story["n1"].running.outcome_unknown
     story.agree()
+    assert not story["n1"].running.outcome_unknown
     assert story.value("n1", LUN) == EARLY and story.alarms("n1") == {"storage-failed"}
 
 
@@ -149,6 +150,21 @@ def crash_beside_slow_peers(story):
     story.write("n1", LUN, NEXT)
     story.agree()
     assert story.conflicts("n1") == [LUN] and not story.alarms("n1")
+
+
+def its_taker_loses_it_after_passing_it_on(story):
+    tell(story, "n1", "n2", stalled(story, 1_000))
+    story.wait(0.02)
+    power_cut(story)
+    story.kill("n1")
+    commit_takes(story, 8_000)
+    story.until(lambda: story["n3"].writing, 5, "n3 has fetched it")
+    commit_takes(story, 5)
+    story.wipe("n2")
+    story.start("n1")
+    story.wait(5)
+    story.write("n1", LUN, NEXT)
+    story.agree()
 
 
 def comes_after_its_entry_is_forgotten(story):
@@ -179,7 +195,8 @@ def comes_from_a_former_life(story):
     [
         (commit_fails, (Authoring, "gave_away", lambda self, dot: self._former.update({dot.actor: 0})), 4),
         (commit_fails_once, (Authoring, "renew", lambda _: None), 4),
-        (crash_beside_slow_peers, (Intake, "stands_in", property(lambda _: None, lambda *_: None)), 4),
+        (crash_beside_slow_peers, (Intake, "has_of", lambda *_: False), 4),
+        (its_taker_loses_it_after_passing_it_on, (Intake, "has_of", lambda *_: False), 4),
         (comes_after_its_entry_is_forgotten, (EarlyEdits, "_has_seen_all", lambda *_: True), 5),
         (comes_from_a_former_life, (EarlyEdits, "_is_present", lambda *_: True), 4),
     ],
@@ -187,6 +204,6 @@ def comes_from_a_former_life(story):
 def test_the_story_holds_and_breaks_without_its_rule(told, bug, invariant, monkeypatch):
     told(calm())
     story = calm()
-    monkeypatch.setattr(*bug, raising=False)
+    monkeypatch.setattr(*bug)
     with pytest.raises(Violation, match=f"invariant {invariant} broken"):
         told(story)

@@ -74,6 +74,14 @@ async def test_the_answer_waits_for_the_disk(memory_cluster: Any) -> None:
     assert KEY in node.picture.config.document
 
 
+async def test_taking_back_an_edit_of_unknown_outcome_is_no_empty_success(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = memory_cluster("n1")["n1"]
+    assert (await node.writer.change({KEY: None}, Expected())).edit is None
+    monkeypatch.setattr("gossip.engine.Engine.outcome_unknown", True)
+    with pytest.raises(PathmeshError, match="other nodes may have an edit"):
+        await node.writer.change({KEY: None}, Expected())
+
+
 async def test_a_disk_that_refuses_is_told_and_the_next_write_may_work(memory_cluster: Any) -> None:
     node = memory_cluster("n1")["n1"]
     node.log.broken = "the disk is full"
