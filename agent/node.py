@@ -1,5 +1,6 @@
 """One running node: everything that its faces and loops share."""
 
+import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -57,6 +58,8 @@ class Node:
     news: News
     status: SharedAnswer = field(default_factory=SharedAnswer)
     metrics: SharedAnswer = field(default_factory=SharedAnswer)
+    searching: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """One search at a time: each busy thread makes the event loop wait longer for its turn."""
     unserved: dict[Code, str] = field(default_factory=dict)
     """Why a port that the settings name is not served."""
     alerts: "Alerts | None" = None

@@ -19,8 +19,9 @@ async def get_search(node: Node, request: Request) -> Response:
     text, most = request.query_params.get("q", ""), limit("search_characters")
     if len(text) > most:
         raise UsageError(f"q has {len(text)} characters; at most {most} are sought", code="malformed", hint="give one name or number")
-    former = await node.history.aliases()
-    return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, former, Moment(node.picture))})
+    async with node.searching:
+        former = await node.history.aliases()
+        return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, former, Moment(node.picture))})
 
 
 OPERATIONS = (

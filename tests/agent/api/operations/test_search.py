@@ -1,8 +1,15 @@
 """LUNs are found by whatever people have in hand."""
 
+import asyncio
+import threading
+from contextlib import suppress
 from typing import Any
 from urllib.parse import quote
 
+import pytest
+from starlette.requests import Request
+
+from agent.api.operations.search import get_search
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, Cell
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -48,3 +55,19 @@ def test_by_a_name_that_was_removed_and_given_again(api: Any) -> None:
     api.write("DELETE", f"/v1/config/wwids/{A}")
     api.write("POST", "/v1/config/wwids", {"wwid": NETAPP, "options": {"alias": "vm-03"}})
     assert found(api, "vm-03") == [(NETAPP, "name"), (A, "former")]
+
+
+def test_two_searches_never_run_at_once(api: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    meeting = threading.Barrier(2, timeout=0.2)
+
+    def search(*_: object) -> list[object]:
+        with suppress(threading.BrokenBarrierError):
+            meeting.wait()
+        return []
+
+    async def both() -> None:
+        await asyncio.gather(*(get_search(api.node, Request({"type": "http", "query_string": b"q=a"})) for _ in range(2)))
+
+    monkeypatch.setattr("agent.api.operations.search.search", search)
+    api.run(both())
+    assert meeting.broken
