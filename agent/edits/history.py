@@ -24,11 +24,12 @@ from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
 from store.replica.members import MEMBER_PREFIX
+from store.replica.person import person_of
 from store.replica.replica import Replica
-from store.words import bare
+from store.words import bare, who
 
 PAGE = 256
-"""Edits read at a time; between two pages everything else on this node gets its turn."""
+"""Edits fetched at a time; after as many keys everything else on this node gets its turn."""
 KEYS_SHOWN = 32
 """Keys of one edit that a list tells the changes of; a single edit is told whole."""
 ACKS = "ack/"
@@ -147,11 +148,12 @@ class History:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
             values = self._values_before(replica, signed, past)
-        edit, clock = signed.edit, dict(replica.fold.clock)
+            edit, clock = signed.edit, dict(replica.fold.clock)
+            writers = await self._writers(replica, {later.dot for key in values if (later := past.later(edit, key))})
 
         def undo(_: Mapping[str, Options]) -> Mapping[str, Options | None]:
             for key in values:
-                self._require_untouched(edit, key, past, clock)
+                self._require_untouched(edit, key, past, clock, writers)
             return values
 
         expected = Expected(overrides=digest) if _overrides_alone(edit) else Expected(config=digest)
@@ -195,14 +197,22 @@ class History:
     # -- reading ------------------------------------------------------------------------------------------------------
 
     async def _edits(self, replica: Replica) -> AsyncIterator[SignedEdit]:
-        """Every known edit once. The log comes first: what is collected meanwhile is found again in the archive."""
+        """Every known edit once, in turns: one edit may have a thousand keys."""
+        keys = 0
+        async for signed in self._stored(replica):
+            yield signed
+            keys += len(signed.edit.changes) or 1
+            if keys >= PAGE:
+                keys = 0
+                await asyncio.sleep(0)
+
+    async def _stored(self, replica: Replica) -> AsyncIterator[SignedEdit]:
+        """The log comes first: what is collected meanwhile is found again in the archive."""
         seen: set[Dot] = set()
         for dot in _dots(replica.fold.clock):
             if (signed := replica.signed(dot)) is not None:
                 seen.add(dot)
                 yield signed
-                if len(seen) % PAGE == 0:
-                    await asyncio.sleep(0)
         place: int | None = None
         while rows := await self._archive.history(place, PAGE):
             for place, raw in rows:
@@ -310,7 +320,13 @@ class History:
             values[key] = value
         return values
 
-    def _require_untouched(self, edit: Edit, key: str, past: Past, clock: Vector) -> None:
+    async def _writers(self, replica: Replica, dots: set[Dot]) -> dict[Dot, str]:
+        """Who made these edits, collected ones too."""
+        if not dots:
+            return {}
+        return {each.dot: who(replica.signed_by(each.edit), person_of(each)) async for each in self._edits(replica) if each.dot in dots}
+
+    def _require_untouched(self, edit: Edit, key: str, past: Past, clock: Vector, writers: Mapping[Dot, str]) -> None:
         """Raise unless the edit's value of the key is the only one there is now."""
         fold = self._engine.replica.fold
         if fold.in_conflict(key):
@@ -323,7 +339,7 @@ class History:
             raise ChangedSince(key, newer.dot, writer_of(self._engine.replica, newer))
         later = past.later(edit, key)  # the key is gone, and so is the record of its removal
         if later is not None:
-            raise ChangedSince(key, later.dot, later.author)
+            raise ChangedSince(key, later.dot, writers.get(later.dot, later.author))
         if edit.changes[key] is not None or not past.complete_since(edit, clock):
             raise _gone(edit, key)
 

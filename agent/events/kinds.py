@@ -129,7 +129,7 @@ KINDS: Mapping[str, EventKind] = {
     ),
     "conflict-opened": EventKind(
         CONFIGURATION,
-        "an entry was changed on both sides: `key`, `edits`, `applied` (the one that all nodes apply meanwhile)",
+        "an entry was changed on both sides: `key`, `edits`, `writers` (as `alice@n1`), `applied` (what all nodes apply meanwhile)",
         "conflict",
         "Konflikt",
         (Said("{key} was changed on both sides"), Said("{key} wurde auf beiden Seiten geändert")),
@@ -143,7 +143,7 @@ KINDS: Mapping[str, EventKind] = {
     ),
     "conflict-resolved": EventKind(
         CONFIGURATION,
-        "it has one again: `key`, `edit`",
+        "it has one again: `key`, `edit`, `writers`",
         "conflict resolved",
         "Konflikt gelöst",
         (Said("The conflict of {key} is resolved"), Said("Der Konflikt ist gelöst: {key}")),

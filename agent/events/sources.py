@@ -169,9 +169,10 @@ class EventSources:
         found = []
         for key in opened[: limit("events_at_once") + 1]:
             siblings = fold.siblings(key)
-            authors = ", ".join(sorted({writer_of(self._engine.replica, s) for s in siblings}))
-            message = f"{key} has concurrent values, by {authors}: {applied_one(fold, key)}, because {why_applied(fold, key)}"
-            found.append(Happening(message, {"key": key, "edits": [str(s.dot) for s in siblings], "applied": _applied(fold, key)}))
+            writers = sorted({writer_of(self._engine.replica, s) for s in siblings})
+            message = f"{key} has concurrent values, by {', '.join(writers)}: {applied_one(fold, key)}, because {why_applied(fold, key)}"
+            edits = [str(s.dot) for s in siblings]
+            found.append(Happening(message, {"key": key, "edits": edits, "applied": _applied(fold, key), "writers": writers}))
         self._tell("conflict-opened", found, len(opened))
         moved = []
         for key in changed[: limit("events_at_once") + 1]:
@@ -181,8 +182,9 @@ class EventSources:
         told = []
         for key in ended[: limit("events_at_once") + 1]:
             winner = fold.winner(key)
-            by = f" by {writer_of(self._engine.replica, winner)} (edit {short(winner.dot)})" if winner is not None else ""
-            told.append(Happening(f"the conflict of {key} was resolved{by}", {"key": key, "edit": str(winner.dot) if winner else None}))
+            writers, edit = ([writer_of(self._engine.replica, winner)], str(winner.dot)) if winner else ([], None)
+            by = f" by {writers[0]} (edit {short(winner.dot)})" if winner is not None else ""
+            told.append(Happening(f"the conflict of {key} was resolved{by}", {"key": key, "edit": edit, "writers": writers}))
         self._tell("conflict-resolved", told, len(ended))
 
     def _read_members(self) -> dict[str, tuple[Actor, MemberState]]:

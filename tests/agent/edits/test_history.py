@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.access.people import acting_for
 from agent.edits.history import ChangedSince, History
 from agent.edits.writer import ConflictOpen, Expected, StaleDigest
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
@@ -307,10 +308,11 @@ async def test_a_section_that_was_changed_since_is_not_reverted(memory_cluster: 
     node = memory_cluster("n1")["n1"]
     history = history_of(node)
     edit = await write(node, {KEY: {"alias": "a"}, "defaults": {"polling-interval": "5"}})
-    newer = await write(node, {KEY: {"alias": "b"}})
+    with acting_for("bob"):
+        newer = await write(node, {KEY: {"alias": "b"}})
     before = dict(node.picture.config.document)
     fault = await refused(history, edit, ChangedSince, "changed-since")
-    assert fault.key == KEY and fault.edit == newer and KEY in fault.message and KEY in fault.hint
+    assert fault.key == KEY and fault.edit == newer and KEY in fault.message and KEY in fault.hint and "(bob@n1)" in fault.message
     assert node.picture.config.document == before
     await reverted(history, newer)
     fault = await refused(history, edit, ChangedSince, "changed-since")
@@ -418,10 +420,11 @@ async def test_a_removal_that_was_collected_is_undone_if_nothing_came_after(memo
     assert (await listed(history, KEY))[0]["state"] == "applied"
     await reverted(history, removal)
     assert node.picture.config.document[KEY] == {"alias": "a"}
-    again = await write(node, {KEY: None})
+    with acting_for("alice"):
+        again = await write(node, {KEY: None})
     forget(node, shelf)
     fault = await refused(history, removal, ChangedSince, "changed-since")
-    assert fault.edit == again
+    assert fault.edit == again and "(alice@n1)" in fault.message
     assert [e["state"] for e in await listed(history, KEY)] == ["applied", "superseded", "superseded", "superseded"]
     shelf.rows = [row for row in shelf.rows if row[1] != shelf.rows[-1][1]]
     await refused(history, removal, ChangedSince, "changed-since")
@@ -465,3 +468,18 @@ async def test_a_removed_lun_keeps_its_name_and_is_found_by_it(memory_cluster: A
     await write(node, dict.fromkeys(luns))
     found = [entry["changes"][-1] for entry in await listed(history_of(node), "vm-39")]
     assert [(change["name"], change["action"]) for change in found] == [("vm-39", "removed"), ("vm-39", "added")]
+
+
+@pytest.mark.parametrize("collected", [False, True])
+async def test_few_large_edits_are_read_in_turns(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch, collected: bool) -> None:
+    node, shelf = memory_cluster("n1")["n1"], Shelf()
+    monkeypatch.setattr("agent.edits.history.PAGE", 8)
+    for name in "abcde":
+        await write(node, {f"{KEY[:-1]}{n}": {"alias": f"v{n}{name}"} for n in range(8)})
+    if collected:
+        forget(node, shelf)
+    reading, turns = asyncio.create_task(history_of(node, shelf).aliases()), 0
+    while not reading.done():
+        turns += 1
+        await asyncio.sleep(0)
+    assert turns >= 5 and len(reading.result()[A]) == 5

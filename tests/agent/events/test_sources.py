@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from agent.access.people import acting_for
 from agent.edits.writer import Expected
 from agent.events import sources as event_sources
 from agent.events.kinds import AGENT_STOPPED, KINDS
@@ -149,17 +150,20 @@ async def test_a_conflict_is_told_when_it_opens_and_when_it_is_resolved(memory_c
     await cluster.converged()
     watched = Watched(cluster["n1"])
     cluster.network.cut(cluster["n1"].key, cluster["n2"].key)
-    edits = {await write(cluster[name], {KEY: {"alias": name}}) for name in ("n1", "n2")}
+    with acting_for("alice"):
+        edits = {await write(cluster[name], {KEY: {"alias": name}}) for name in ("n1", "n2")}
     cluster.network.heal_all()
     await cluster.converged()
     [opened] = watched.of("conflict-opened")
-    assert opened["key"] == KEY and set(opened["edits"]) == edits and "n1, n2" in opened["message"]
+    assert opened["key"] == KEY and set(opened["edits"]) == edits and "alice@n1, alice@n2" in opened["message"]
+    assert opened["writers"] == ["alice@n1", "alice@n2"]
     assert opened["applied"] in edits and "the last in the order" in opened["message"]
     siblings = cluster["n2"].engine.replica.fold.siblings(KEY)
     written = await cluster["n2"].writer.resolve(KEY, [str(s.dot) for s in siblings], take=1, value=None, reason="")
     await cluster.converged()
     [ended] = watched.of("conflict-opened", "conflict-resolved")
     assert ended["kind"] == "conflict-resolved" and ended["key"] == KEY and ended["edit"] == str(written.edit) and "n2" in ended["message"]
+    assert ended["writers"] == ["n2"]
 
 
 async def test_it_is_told_when_a_raised_level_puts_a_value_in_force_again(memory_cluster: Any) -> None:

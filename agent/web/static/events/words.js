@@ -33,7 +33,7 @@ function sentence(event, names) {
   const found = (event[counted] === 1 && one) || text;
   const members = Object.fromEntries([...found.matchAll(/\{(\w+)\}/g)].map(([, name]) => [name, member(event, name, names)]));
   if (Object.values(members).includes(null) || (counted && !count(event[counted]))) return null;
-  return found.replace(/\{(\w+)\}/g, (_, name) => members[name]);
+  return found.replace(/\{(\w+)\}/g, (_, name) => members[name]) + inBrackets(texts(event.writers) ? event.writers : []);
 }
 
 /** A member of an event as people read it; null if it is not there, or is of another form. */
