@@ -24,17 +24,25 @@ class Paths(NamedTuple):
     given_up: tuple[str, ...]
     failing: tuple[str, ...] = ()
     """Those of the kept ones that are not usable."""
+    expected: int = 0
+    """How many were expected so far; a number alone names no path."""
+    configured: bool = False
+    """Whether `expected-paths` says so: no acceptance changes that."""
 
-    def warning(self) -> str:
+    def warning(self, wwid: str) -> str:
         """What is left, where that is a risk; else empty."""
         usable, said = [path for path in self.kept if path not in self.failing], []
+        before = max(self.expected, len(self.kept) + len(self.given_up))
         if len(usable) == 1:
             said.append("one path left: if it fails, the LUN is down there")
-        elif self.given_up and usable:
+        elif before > len(self.kept) and usable:
             shared = ", all through one port" if single_failure_domain(usable) else ""
-            said.append(f"{len(usable)} usable paths are left of {len(self.kept) + len(self.given_up)}{shared}")
+            said.append(f"{len(usable)} usable paths are left of {before}{shared}")
         if self.failing:
             said.append(f"there but not usable, and still expected: {listed(self.failing, 3)}")
+        if self.configured and 0 < len(self.kept) < self.expected:
+            command = f"pathmesh lun set {wwid} expected-paths={len(self.kept)}"
+            said.append(f"{self.expected} stay expected, as expected-paths says: `{command}` lowers that on all nodes")
         return "; ".join(said)
 
 
@@ -120,7 +128,9 @@ def _paths(node: str, wwid: str, cell: CellView) -> Paths:
         raise UsageError(f"{node}: no path of LUN {wwid} is usable, of {visible} that are visible", code="nothing-usable", hint=_HIDES)
     failing = tuple(path for path in classes if path not in usable and (path in detail.baseline or is_lasting(path)))
     unlisted = sorted({*detail.baseline} - {*classes, *detail.missing_paths}) if visible > len(classes) else ()
-    return Paths((*usable, *failing, *unlisted), tuple(sorted({*detail.missing_paths} - {*classes})), failing)
+    given_up = tuple(sorted({*detail.missing_paths} - {*classes}))
+    configured = detail.paths["expected_source"] in ("configured", "defaults")
+    return Paths((*usable, *failing, *unlisted), given_up, failing, detail.paths["expected"] or 0, configured)
 
 
 def _nothing(wwid: str, left_out: Mapping[str, str]) -> UsageError:

@@ -107,7 +107,7 @@ async def post_accept(node: Node, request: Request) -> Response:
             "accepted": [
                 {"node": n, "paths": list(paths.kept), "given_up": list(paths.given_up)}
                 | ({"failing": list(paths.failing)} if paths.failing else {})
-                | ({"warning": warning} if (warning := paths.warning()) else {})
+                | ({"warning": warning} if (warning := paths.warning(wwid)) else {})
                 | ({"still_expected": True, "hint": no_more(wwid)} if n in accepted.still_expected else {})
                 for n, paths in accepted.paths.items()
             ],

@@ -9,7 +9,7 @@ import pytest
 
 from agent.access.name_service import user_name
 from scripts.cluster.nodes import wait_for
-from store.health.cells import NODE_FACTS, NVME_SUBSYSTEM, VISIBLE_LUNS, Cell
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, VISIBLE_LUNS, Cell
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"
@@ -252,3 +252,18 @@ def test_a_host_s_own_name_is_looked_up_on_the_asked_node(hosted: Any) -> None:
     device = next(name for name, wwid in hosted.node.picture.device_names().items() if wwid == A and name.startswith("sd"))
     for name in (device, f"/dev/{device}"):
         assert hosted.get(f"/v1/luns/{segment(name)}")["wwid"] == hosted.get(f"/v1/config/wwids/{segment(name)}")["wwid"] == A
+
+
+@pytest.mark.parametrize("source", ["configured", "defaults", "peers"])
+def test_what_is_left_of_a_number_of_paths_is_told_and_that_a_set_one_stays(api: Any, source: str) -> None:
+    api.write("POST", "/v1/config/wwids", {"wwid": A})
+
+    def warning(expected: int) -> Any:
+        paths = {"usable": 2, "visible": 2, "expected": expected, "expected_source": source}
+        there = [{"id": f"fc:0x{n}>0x5{n}", "class": "active"} for n in "ab"]
+        api.observe(Cell(MULTIPATH_MAP, A, "degraded", (), {"paths": paths, "path_list": there}))
+        return api.ask("POST", f"/v1/luns/{A}/accept?dry_run=true", {}).json["accepted"][0].get("warning")
+
+    said = warning(4)
+    assert said.startswith("2 usable paths are left of 4") and (f"lun set {A} expected-paths=2" in said) == (source != "peers")
+    assert warning(2) is None
