@@ -1,11 +1,11 @@
 """An alert in words and as JSON: the LUNs with the fewest usable paths first, and what to do. Pure."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from math import inf
 from typing import Any, NamedTuple
 
 from agent.alerts.schedule import Due, Occasion
 from agent.alerts.troubles import Trouble
+from agent.judgement.rank import LAST_PATH, PLENTY, paths_rank
 from agent.judgement.wording import in_brief
 from agent.picture.cell_view import iso
 from store.codes.entry import Severity
@@ -63,9 +63,9 @@ def compose(due: Due, origin: Origin, wall: float) -> Message:
 
 
 def _urgency(trouble: Trouble) -> tuple[object, ...]:
-    found = trouble.finding
-    usable = inf if trouble.paths is None else trouble.paths.usable
-    return (usable, found.severity is not Severity.ERROR, worst_first(found.code), found.ids, found.nodes)
+    found, paths = trouble.finding, trouble.paths
+    left = (PLENTY, PLENTY) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
+    return (left, found.severity is not Severity.ERROR, worst_first(found.code), found.ids, found.nodes)
 
 
 def _findings(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
@@ -75,7 +75,10 @@ def _findings(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any
 
 def _luns(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
     paths = {(each.finding.ids[0], each.node): each.paths for each in sorted(troubles, key=_urgency) if each.paths is not None}
-    return [{"wwid": wwid, "name": origin.name_of(wwid), "node": node, **found._asdict()} for (wwid, node), found in paths.items()]
+    return [
+        {"wwid": wwid, "name": origin.name_of(wwid), "node": node, "usable": found.usable, "expected": found.expected, "gone": found.gone}
+        for (wwid, node), found in paths.items()
+    ]
 
 
 def _subject(message: Message) -> str:
@@ -85,7 +88,7 @@ def _subject(message: Message) -> str:
     still = "still " if message["kind"] == Occasion.REMINDER else ""
     others = len(message["findings"]) + message["more_findings"] - 1
     more = f" (and {others} more)" if others else ""
-    last = "one path left: " if message["luns"] and message["luns"][0]["usable"] == 1 else ""
+    last = f"{LAST_PATH}: " if message["luns"] and message["luns"][0]["usable"] == 1 else ""
     return f"{head} {still}{message['severity'].upper()}: {last}{message['findings'][0]['message']}{more}"
 
 

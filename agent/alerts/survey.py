@@ -114,5 +114,5 @@ def _paths(shown: ShownCell | None) -> Paths | None:
     if shown is None or shown.cell is None or shown.state in _NOT_KNOWN:
         return None
     detail = shown.cell.read(MapDetail)
-    counts = detail.paths
-    return Paths(counts["usable"], max(counts["expected"] or 0, counts["visible"]), (*failed_paths(detail), *detail.missing_paths))
+    counts, gone = detail.paths, (*failed_paths(detail), *detail.missing_paths)
+    return Paths(counts["usable"], max(counts["expected"] or 0, counts["visible"]), gone, shown.state)

@@ -10,6 +10,7 @@ from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, DAEMON, RECONFIGURE_PENDING
 from store.codes.maps import FLAPPING, IO_HANGS, MAPS, NOT_REPORTED, UNKNOWN
+from store.health.matrix import CellState
 from store.limits import limit
 
 _OF_PATHS = frozenset({*MAPS.entries, IO_HANGS})
@@ -21,11 +22,12 @@ _REST = " more"
 
 
 class Paths(NamedTuple):
-    """The paths of one LUN on one node; `gone` are the identities of the failed and the missing ones."""
+    """The paths of one LUN on one node; `gone` are the identities of the failed and the missing ones, `state` is the cell's."""
 
     usable: int
     expected: int
     gone: tuple[str, ...] = ()
+    state: CellState = CellState.DEGRADED
 
 
 class Trouble(NamedTuple):

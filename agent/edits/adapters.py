@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from agent.edits.writer import Writer
+from agent.judgement.redundancy import WITH_PATHS
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.health.expected import Baseline
@@ -48,7 +49,7 @@ async def accept_adapter(
         raise UsageError(f"{name} does not know its paths now", code="cell-unknown", hint="see `pathmesh doctor`")
     listed = {*subsystems, *(wwid for wwid, lun in picture.config.model.luns.items() if lun.enabled)}
     known = {wwid: baseline for wwid, baseline in baselines.items() if wwid in listed}
-    others = [picture.cells_of(peer, kind) for peer in picture.heard() if peer != name for kind in (MULTIPATH_MAP, NVME_SUBSYSTEM)]
+    others = [picture.cells_of(peer, kind) for peer in picture.heard() if peer != name for kind in WITH_PATHS]
 
     def judged() -> Iterator[tuple[str, Replacement]]:
         for wwid, each in replacements({wwid: cell.read(MapDetail) for wwid, cell in cells.items()}, known, ports).items():

@@ -11,9 +11,10 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 
 from msgspec import UNSET
 
+from agent.judgement.redundancy import WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.node_facts import NodeFacts
-from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, REMEMBERED_PATHS, Cell, CellView
+from store.health.cells import NODE_FACTS, REMEMBERED_PATHS, Cell, CellView
 from store.health.detail import Detail
 from store.health.streams import ABSENT, HealthStream, Held
 from store.limits import limit
@@ -131,7 +132,7 @@ def _baselines(entries: _Entries) -> dict[str, tuple[str, ...]]:
     return {
         wwid: names
         for (kind, wwid), held in entries.items()
-        if kind in (MULTIPATH_MAP, NVME_SUBSYSTEM) and held.cell.state != ABSENT and (names := baseline_of(held.cell))
+        if kind in WITH_PATHS and held.cell.state != ABSENT and (names := baseline_of(held.cell))
     }
 
 

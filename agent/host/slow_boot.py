@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from agent.judgement.redundancy import WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from store.codes.maps import (
     ALL_PATHS_FAILED,
@@ -19,7 +20,7 @@ from store.codes.maps import (
     SINGLE_PATH,
 )
 from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
-from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
+from store.health.cells import Cell
 from store.health.matrix import CellState
 
 _FEWER_PATHS = frozenset(
@@ -38,7 +39,6 @@ _FEWER_PATHS = frozenset(
 """What is said of a map or subsystem that has not all its paths yet."""
 _NOT_THERE = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
 """What is said of a storage whose sessions or LUNs have not all come up yet."""
-_WITH_PATHS = frozenset({MULTIPATH_MAP, NVME_SUBSYSTEM})
 _NOT_WELL = frozenset({CellState.DEGRADED, CellState.FAILED})
 _KNOWN = _NOT_WELL | {CellState.HEALTHY, CellState.UNEXPECTED}
 
@@ -69,7 +69,7 @@ class SlowBoot:
             return before is None
         if cell.state not in _KNOWN:
             return False
-        if cell.kind not in _WITH_PATHS:
+        if cell.kind not in WITH_PATHS:
             self._there[cell.key] = frozenset()
             return False
         detail = cell.read(MapDetail)

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from agent.judgement.cluster import Evidence
-from agent.judgement.redundancy import WITH_PATHS
+from agent.judgement.redundancy import WITH_PATHS, ranked
 from apply.options.problems import Problem
 from store.codes.finding import Finding
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
@@ -58,7 +58,7 @@ def _row_on(row: Row, nodes: Collection[str]) -> Row:
         if cell.state is not CellState.MISSING or node in named or not any(map(matters, cell.reasons))
     }
     state = roll_up(counted, Expectation(frozenset(counted), wanted=True))
-    return Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings)
+    return ranked(Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings))
 
 
 def of_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evidence:

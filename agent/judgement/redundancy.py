@@ -2,6 +2,7 @@
 
 import msgspec
 
+from agent.judgement.rank import paths_rank
 from apply.cells.multipath_map import PathCounts, no_paths
 from store.codes.entry import Severity
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
@@ -24,13 +25,14 @@ def usable_paths(shown: ShownCell) -> int | None:
     return 0 if shown.state is CellState.MISSING else None
 
 
-def ailing_nodes(row: Row) -> list[tuple[int, str]]:
-    """The usable paths and the name of each node on which somebody should act, fewest first."""
+def ailing_nodes(row: Row) -> list[tuple[float, int, str]]:
+    """The rank, the usable paths and the name of each node on which somebody should act, worst first."""
     nodes = {node for each in row.findings if each.severity is not Severity.INFO for node in each.nodes if node in row.nodes}
-    return sorted((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
+    known = ((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
+    return sorted((paths_rank(row.nodes[node].state, usable), usable, node) for usable, node in known)
 
 
 def ranked(row: Row) -> Row:
-    """The row with its rank."""
-    ailing = ailing_nodes(row) if row.findings else ()
+    """The row with its rank, if its kind has one."""
+    ailing = ailing_nodes(row) if row.findings and row.kind in WITH_PATHS else ()
     return msgspec.structs.replace(row, rank=ailing[0][0]) if ailing else row

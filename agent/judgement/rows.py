@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from agent.judgement.applies import judge_apply
 from agent.judgement.maps import judge_map
-from agent.judgement.redundancy import WITH_PATHS, ranked
+from agent.judgement.redundancy import ranked
 from agent.judgement.storages import judge_storage
 from agent.judgement.subsystems import judge_subsystem
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE
@@ -25,4 +25,4 @@ def judged_rows(kind: str, sources: Sources, expectations: Mapping[str, Expectat
     """The rows of one kind: of all ids that are expected or reported, or of `ids` alone."""
     nothing = Expectation(stray=kind in _CONFIGURED)
     rows = build_rows(kind, sources, expectations, ids=ids, judge=JUDGES[kind], nothing=nothing)
-    return [ranked(row) for row in rows] if kind in WITH_PATHS else rows
+    return [ranked(row) for row in rows]

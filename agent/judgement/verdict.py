@@ -7,6 +7,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from agent.judgement.cluster import RESOURCES, Evidence, Judgement, judge
+from agent.judgement.rank import LAST_PATH, is_last_path
 from agent.judgement.redundancy import WITH_PATHS, ailing_nodes, usable_paths
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
@@ -39,6 +40,7 @@ class Verdict(NamedTuple):
 class _Ailing(NamedTuple):
     """A LUN with findings, on the node where it has the fewest paths; `others` more nodes have findings too."""
 
+    rank: float
     usable: int
     node: str
     others: int
@@ -72,7 +74,7 @@ def verdict(evidence: Evidence) -> Verdict:
     status = status_of(judged)
     said = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, judged, rows)]
     if last := [f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _on_last_path(row, paths[row.id]))]:
-        said.append(f"one path left: {listed(last, _NAMED)}")
+        said.append(f"{LAST_PATH}: {listed(last, _NAMED)}")
     if evidence.recent:
         said.append(f"lately: {listed([each.code for each in evidence.recent], _NAMED)}")
     return Verdict(status, "; ".join(said), values)
@@ -97,7 +99,7 @@ def _paths(row: Row, evidence: Evidence) -> dict[str, int]:
 
 def _on_last_path(row: Row, paths: dict[str, int]) -> str:
     """Where the LUN works by a single path; empty if nowhere."""
-    nodes = [node for node, usable in paths.items() if usable == 1 and row.nodes[node].state in (CellState.HEALTHY, CellState.DEGRADED)]
+    nodes = [node for node, usable in paths.items() if is_last_path(row.nodes[node].state, usable)]
     return listed(sorted(nodes), 1) if nodes else ""
 
 
@@ -130,7 +132,7 @@ def _well(evidence: Evidence, rows: Sequence[Row], values: dict[str, int]) -> li
 
 
 def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Iterator[str]:
-    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (each.usable, each.row.id))
+    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (each.rank, each.usable, each.row.id))
     yield from (_lun_words(each, evidence.name_of(each.row.id)) for each in ailing[:_NAMED])
     if len(ailing) > _NAMED:
         yield f"and {len(ailing) - _NAMED} more"

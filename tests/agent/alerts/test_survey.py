@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from agent.alerts.message import Origin, compose
+from agent.alerts.schedule import Due, Occasion
 from agent.alerts.survey import Survey
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
@@ -19,3 +21,12 @@ def test_a_lun_that_recovers_is_no_news_and_one_that_flaps_is_not_well(lone: Any
     assert seen("degraded", 1, PATH_FAILED) == seen("degraded", 2, PATH_FAILED, RECOVERING) == [(PATH_FAILED, 1)]
     assert seen("healthy", 2, FLAPPING) == [(FLAPPING, 2)]
     assert seen("healthy", 2) == []
+
+
+def test_an_alert_has_the_order_of_the_tables(lone: Any) -> None:
+    luns = {"a": ("healthy", 2, FLAPPING), "b": ("degraded", 3, PATH_FAILED), "c": ("degraded", 1, PATH_FAILED)}
+    lone.observe(
+        *(Cell(MULTIPATH_MAP, name, state, (why,), {"paths": {**no_paths(), "usable": n}}) for name, (state, n, why) in luns.items())
+    )
+    due = Due(Occasion.PROBLEM, {}, lone.run(Survey(lone.node).take()).troubles)
+    assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cba")

@@ -96,3 +96,15 @@ def test_a_last_path_that_is_accepted_is_ok_and_named() -> None:
 def test_a_finding_names_the_luns_with_the_fewest_paths_first() -> None:
     [found] = standing(evidence(ailing("a", 7, 7), ailing("b", 3, 5), ailing("c", 2, 2), ailing("d", 6, 1))).findings
     assert found.message.startswith("d, c, b")
+
+
+@pytest.mark.parametrize(("node", "order"), [("n1", "cbda"), ("n2", "dcba")])
+def test_one_node_goes_by_its_own_paths(node: str, order: str) -> None:
+    part = of_node(evidence(ailing("a", 7, 7), ailing("b", 3, 5), ailing("c", 2, 2), ailing("d", 6, 1)), node)
+    assert standing(part).findings[0].ids == tuple(order)
+    assert [said[0] for said in verdict(part).summary.split("; ")[:3]] == list(order[:3])
+
+
+def test_what_is_down_stands_before_a_last_path_as_in_the_tables() -> None:
+    down = msgspec.structs.replace(lun("failed", "io-hangs", paths=no_paths() | {"usable": 2}), id="z")
+    assert verdict(evidence(ailing("a", 1, 1), Situation("", down, down))).summary.startswith("z on n1")
