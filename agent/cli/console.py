@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
 from agent.cli.output import Cell, aligned, one_line, paint, printable, tsv
+from agent.cli.problem_kinds import by_kind
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -20,10 +21,6 @@ DEFAULT_SOCKET = "/run/pathmesh/pathmesh.sock"
 """Both repeat a default of the settings, so that a node without a settings file need not load that module."""
 
 DEFAULT_TIMEOUT_SECONDS = 30.0
-MOST_ALIKE = 5
-"""So many remarks of one kind are told each by itself: thousands would hide one of another kind."""
-
-_MANY = {"alias-changed": "maps are renamed", "alias-digit": "names end in a digit"}
 
 
 class Console:
@@ -145,13 +142,9 @@ class Console:
             _echo(f"  hint: {hint}", err=True)
 
     def remarks(self, problems: Iterable[Mapping[str, Any]]) -> None:
-        """What is said of a write that is not refused: warnings before notes, and many of one kind in one line."""
-        kinds: dict[tuple[object, ...], list[Mapping[str, Any]]] = {}
-        for problem in sorted(problems, key=lambda each: each.get("severity") == "info"):
-            kinds.setdefault(tuple(problem.get(part) for part in ("severity", "code", "option")), []).append(problem)
-        for alike in kinds.values():
-            for problem in alike if self.verbose or len(alike) <= MOST_ALIKE else [_as_one(alike)]:
-                self.problem({"severity": "warning", **problem})
+        """What is said of a write that is not refused: warnings before notes, and one line a kind."""
+        for problem in by_kind(({"severity": "warning", **each} for each in problems), verbose=self.verbose):
+            self.problem(problem)
 
     def error(self, error: PathmeshError) -> None:
         """The error that ends the command: one line, the single problems if there are any, and a hint."""
@@ -163,15 +156,6 @@ class Console:
         for problem in error.problems if isinstance(error, ApiError) else _issues(error):
             if str(problem.get("message")) not in error.message:
                 self.problem(problem)
-
-
-def _as_one(alike: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
-    """Many problems of one kind as one, with the first for an example."""
-    first, count = alike[0], len({each.get("key") for each in alike})
-    if count > 1 and first.get("code") in _MANY:
-        message = f"{count} {_MANY[first['code']]} (--verbose tells all); the first: {first.get('message')}"
-        return {**first, "key": None, "option": None, "message": message}
-    return {**first, "message": f"{first.get('message')} (and {len(alike) - 1} more like it; --verbose tells all)"}
 
 
 def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bool | None = None) -> None:

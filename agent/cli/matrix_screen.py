@@ -9,8 +9,9 @@ from typing import Any
 
 from agent.cli.console import Console
 from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, aligned, more_nodes, one_line, printable, severity
-from agent.cli.rank import LAST_PATH, cell_rank, lun_rank, on_last_path
+from agent.cli.rank import cell_rank, lun_rank, on_last_path
 from agent.cli.status_screen import paths_text
+from agent.judgement.rank import LAST_PATH
 from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
 from store.codes.table import told, worst_first
 

@@ -1,17 +1,15 @@
-"""The order of LUNs and of their nodes on every screen: what is down, then the fewest usable paths. Pure."""
+"""LUNs and cells, as the API tells them, in the order of `agent.judgement.rank`. Pure."""
 
 from collections.abc import Mapping
 from typing import Any
 
 from agent.cli.output import CELL_SEVERITY, LUN_SEVERITY, severity
-
-LAST_PATH = "one path left"
-_PLENTY = float("inf")
+from agent.judgement.rank import DOWN, PLENTY, is_last_path, paths_rank
 
 
 def on_last_path(cell: Mapping[str, Any]) -> bool:
     """Whether a map works by a single path, be that accepted or not."""
-    return _left(cell) == 1
+    return is_last_path(*_read(cell))
 
 
 def last_path_nodes(lun: Mapping[str, Any]) -> list[str]:
@@ -22,21 +20,20 @@ def last_path_nodes(lun: Mapping[str, Any]) -> list[str]:
 def cell_rank(cell: Mapping[str, Any]) -> tuple[float, int]:
     """The key that sorts the worst cell first."""
     gravity = severity(cell.get("state"), CELL_SEVERITY)
-    return _rank(gravity, CELL_SEVERITY.index("degraded"), _left(cell))
+    return _rank(gravity, CELL_SEVERITY.index("degraded"), paths_rank(*_read(cell)))
 
 
 def lun_rank(lun: Mapping[str, Any]) -> tuple[float, int]:
     """The same of LUNs, and of other rows of the matrix."""
-    fewest = min(map(_left, (lun.get("nodes") or {}).values()), default=_PLENTY)
+    ranks = (paths_rank(*_read(cell)) for cell in (lun.get("nodes") or {}).values())
+    fewest = min((rank for rank in ranks if rank != DOWN), default=PLENTY)  # whether a missing map matters, the row's state says
     return _rank(severity(lun.get("state"), LUN_SEVERITY), LUN_SEVERITY.index("degraded"), fewest)
 
 
 def _rank(gravity: int, degraded: int, left: float) -> tuple[float, int]:
-    return (-1 if gravity < degraded else left), gravity
+    return (DOWN if gravity < degraded else left), gravity
 
 
-def _left(cell: Mapping[str, Any]) -> float:
-    """The usable paths of a map that works, where they are a worry: two of two are none."""
-    paths, state = cell.get("paths"), cell.get("state")
-    usable = paths.get("usable") if isinstance(paths, Mapping) else None
-    return usable if isinstance(usable, int) and (state == "degraded" or (state == "healthy" and usable == 1)) else _PLENTY
+def _read(cell: Mapping[str, Any]) -> tuple[object, object]:
+    paths = cell.get("paths")
+    return cell.get("state"), paths.get("usable") if isinstance(paths, Mapping) else None

@@ -20,8 +20,10 @@ from agent.cli.output import (
     size_text,
     text_of,
 )
-from agent.cli.rank import LAST_PATH, cell_rank, last_path_nodes, lun_rank, on_last_path
+from agent.cli.problem_kinds import by_kind
+from agent.cli.rank import cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.cli.selection import EVERYTHING, Selection, is_well
+from agent.judgement.rank import LAST_PATH
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import advice, told
@@ -238,7 +240,7 @@ def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
         found for found in document.get("findings") or () if found.get("message") not in messages and found.get("code") != CONFLICTS
     ]
     lines: list[str] = []
-    for problem in problems:
+    for problem in by_kind(problems, verbose=console.verbose):
         head, hint = problem_text(problem)
         lines += _problem(console, str(problem.get("severity") or "error"), head, hint)
     shown = findings if console.verbose else findings[:FINDINGS_SHOWN]

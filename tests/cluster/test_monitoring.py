@@ -100,7 +100,9 @@ def test_a_path_fails_and_check_and_metrics_say_so(nodes: list[Node], tmp_path: 
     parts = {"--node n2": 1, "--node n3": 0, "--lun pool-a": 1, "--lun pool-b": 0, "--lun pool-a --node n1": 0, "--storage san": 1}
     parts |= {"--storage san --node n3": 0, "--lun none": 3, "--node none": 3, "--storage none": 3}
     assert {part: run(n1, f"check {part}")[0] for part in parts} == parts
-    lines = [re.fullmatch(r'(\d) "Pathmesh LUN (\w+)" \S+\|paths_min=(\d) .+', line) for line in run(n1, "check --checkmk")[1].splitlines()]
+    *luns, whole = run(n1, "check --checkmk")[1].splitlines()
+    assert whole.startswith('1 "Pathmesh" luns=2|')
+    lines = [re.fullmatch(r'(\d) "Pathmesh LUN (\w+)" \S+\|paths_min=(\d) .+', line) for line in luns]
     assert [line and line.groups() for line in lines] == [("1", LUN_A, "1"), ("0", LUN_B, "2")]
 
     run(n1, "member maintenance n2 on")

@@ -47,7 +47,7 @@ def _once(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> 
 @click.option("--lun", metavar="LUN", multiple=True, callback=_once, help="Only this LUN, or NVMe subsystem.")
 @click.option("--node", metavar="NODE", multiple=True, callback=_once, help="Only this node.")
 @click.option("--storage", metavar="ID", multiple=True, callback=_once, help="Only this storage and its LUNs.")
-@click.option("--checkmk", is_flag=True, help="One line for each LUN, as a local check of Checkmk.")
+@click.option("--checkmk", is_flag=True, help="One line for each LUN and one for the whole, as local checks of Checkmk.")
 @click.pass_obj
 def check(console: Console, lun: str | None, node: str | None, storage: str | None, checkmk: bool) -> None:
     """Check the cluster as a plugin of Nagios or Icinga does: one line, with performance data.
@@ -69,18 +69,19 @@ def check(console: Console, lun: str | None, node: str | None, storage: str | No
         said = _unknown(fault.message)
     except Exception as fault:  # Python's own exit status for it, 1, means WARNING
         said = _unknown(f"the check itself failed: {fault!r}")
-    _end(console, said, checkmk=checkmk)
+    _end(console, said, checkmk=checkmk, whole=lun is None and storage is None)
 
 
 def _unknown(why: str) -> dict[str, Any]:
     return {"status": "UNKNOWN", "summary": one_line(why), "values": {}}
 
 
-def _end(console: Console, said: Mapping[str, Any], *, checkmk: bool) -> NoReturn:
+def _end(console: Console, said: Mapping[str, Any], *, checkmk: bool, whole: bool = True) -> NoReturn:
     if console.output == "json":
         console.json(said)
     elif checkmk:
-        console.lines(map(_local_check, said.get("luns") or [said]))
+        luns = said.get("luns") or []
+        console.lines(map(_local_check, [*luns, said] if whole or not luns else luns))
     elif console.output == "tsv":
         console.table(["status", "summary", *said["values"]], [[said["status"], said["summary"], *map(str, said["values"].values())]])
     else:

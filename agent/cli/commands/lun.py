@@ -11,7 +11,7 @@ from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.lun_screen import show_lun
 from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, size_text, text_of
-from agent.cli.rank import LAST_PATH, last_path_nodes, lun_rank
+from agent.cli.rank import last_path_nodes, lun_rank
 from agent.cli.selection import LUN_STATES, Selection
 from agent.cli.watching import show_list, watch_options
 from agent.cli.writes import (
@@ -31,6 +31,7 @@ from agent.cli.writes import (
     told_first,
     write_options,
 )
+from agent.judgement.rank import LAST_PATH
 from store.errors import PathmeshError, listed
 
 LUNS = "/v1/luns"
@@ -234,12 +235,12 @@ def scan(console: Console) -> None:
 
 
 @lun.command("accept")
-@click.argument("wwid")
+@click.argument("wwids", nargs=-1, metavar="WWID")
 @click.option("--node", "nodes", multiple=True, metavar="N", help="Only on this node; may be repeated.")
 @click.option("--expires", type=Duration(), metavar="D", help="Ask again after this time, for example 7d.")
 @write_options
 @click.pass_obj
-def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | None, write: Write) -> None:
+def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], expires: int | None, write: Write) -> None:
     """Take the paths that a LUN has now as the expected ones.
 
     Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
@@ -253,10 +254,13 @@ def accept(console: Console, wwid: str, nodes: tuple[str, ...], expires: int | N
       pathmesh lun accept 3624a9370e92ace0b12e941bf000cb4d5 --node n3 --reason "switch B is gone for good"
       pathmesh lun accept nqn.2010-06.com.purestorage:flasharray.1 --expires 7d --reason "port 2 is being replaced"
     """
+    if len(wwids) != 1:
+        where = listed(nodes, 3) if nodes else "its node"
+        raise Misuse(f"name one LUN; after an adapter was replaced, run `pathmesh lun accept-adapter` on {where}: it does all LUNs at once")
     client = console.client()
     check_digest(client, write)
     body = write.body(nodes=list(nodes) or None, expires_seconds=expires)
-    answer = client.request("POST", f"{LUNS}/{quoted(wwid)}/accept", query=write.flags, body=body).json()
+    answer = client.request("POST", f"{LUNS}/{quoted(wwids[0])}/accept", query=write.flags, body=body).json()
     if console.output == "json":
         console.json(answer)
         return

@@ -49,3 +49,11 @@ def test_the_matrix() -> None:
         "a         healthy   2/2       2/2",
         "FAIL=failed, deg=degraded, ?=unknown, *=one path left, (...)=known last",
     ]
+
+
+def test_the_problems_of_the_configuration_stand_by_kind() -> None:
+    problems = [{"severity": "warning", "code": "x", "key": f"wwid/{n}", "message": "odd"} for n in range(30)]
+    document, console = {"luns": [], "config": {"problems": problems}}, Console()
+    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 1
+    console.verbose = True
+    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 30

@@ -3,6 +3,8 @@
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from agent.disk.bootstrap import init
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP
@@ -75,3 +77,9 @@ def test_a_lun_that_never_had_a_second_path_does_not_turn_healthy(tmp_path: Path
         wait_paths(node, (1, 2))
         said = run(*socket, "lun", "accept-adapter").stderr
         assert node.get("/v1/dump")["acks"] == {} and "is left out" in said and "single-path" in said
+
+
+@pytest.mark.parametrize(("words", "where"), [("--node n2", "on n2"), ("one two --node n2", "on n2"), ("", "on its node")])
+def test_who_accepts_all_luns_or_several_is_led_to_the_command(run: Any, words: str, where: str) -> None:
+    done = run("lun", "accept", *words.split())
+    assert done.exit_code == 2 and f"`pathmesh lun accept-adapter` {where}" in done.stderr

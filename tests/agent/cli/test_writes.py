@@ -139,7 +139,7 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     told = capsys.readouterr().err.splitlines()
     assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose tells all)"]
     console.remarks({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
-    assert capsys.readouterr().err == "warning: 30 maps are renamed (--verbose tells all); the first: LUN 0\n"
+    assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose tells all); the first: LUN 0\n"
     console.verbose = True
     console.remarks(alike)
     assert len(capsys.readouterr().err.splitlines()) == 4000
@@ -393,3 +393,13 @@ def test_assignments_are_canonical_or_refused(words: list[str]) -> None:
 def test_blanks_around_the_equals_sign_belong_to_neither_side() -> None:
     assert assignments(("comment = x", "alias=b")) == {"comment": "x", "alias": "b"}
     assert assignments(("comment= x",)) == {"comment": " x"}
+
+
+def test_two_of_a_kind_are_one_line_that_names_both(capsys: pytest.CaptureFixture[str]) -> None:
+    alike = [{"code": "in-use", "key": f"wwid/{name}", "message": f"LUN {name} is used"} for name in "ab"]
+    Console().remarks([*alike, {"message": "one thing"}, {"message": "another"}])
+    assert capsys.readouterr().err.splitlines() == [
+        "warning: LUN a is used (and 1 more like it: b; --verbose tells all)",
+        "warning: one thing",
+        "warning: another",
+    ]

@@ -42,3 +42,11 @@ def test_no_text_breaks_the_line(run: Any, monkeypatch: pytest.MonkeyPatch) -> N
     done = run("check")
     [line] = done.stdout.splitlines()
     assert done.exit_code == 2 and line.split("|")[1:] == [" luns=1;;;0"] and len(line.encode()) < 1024
+
+
+def test_checkmk_hears_of_what_is_about_no_lun(run: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    lun = {"id": "36", "status": "OK", "summary": "well", "values": {}}
+    answers(monkeypatch, {"status": "CRITICAL", "summary": "n2: not applied", "values": {}, "luns": [lun]})
+    assert run("check", "--checkmk").stdout == '0 "Pathmesh LUN 36" - well\n2 "Pathmesh" - n2: not applied\n'
+    for part in ("--lun", "--storage"):
+        assert run("check", "--checkmk", part, "a").stdout == '0 "Pathmesh LUN 36" - well\n'
