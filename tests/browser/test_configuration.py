@@ -95,7 +95,7 @@ def newest(node: Node) -> Any:
 # -- editing ----------------------------------------------------------------------------------------------------------
 
 
-def test_defaults_are_a_form_of_the_option_model(nodes: list[Node], panel: Any, accessible: Any, screenshot: Any) -> None:
+def test_defaults_are_a_form_of_the_option_model(nodes: list[Node], panel: Any, accessible: Any) -> None:
     page = panel(nodes[0])
     model = {each["name"]: each for each in nodes[0].get("/v1/options")["options"]["defaults"]}
     assert page.locator(".part:visible .option").count() == len(model)
@@ -110,7 +110,6 @@ def test_defaults_are_a_form_of_the_option_model(nodes: list[Node], panel: Any, 
     assert len(shown) > 3 and all("marginal" in name or "marginal" in model[name]["note"] for name in shown)
     page.get_by_label("Find an option").fill("")
     accessible(page)
-    screenshot(page, "defaults")
 
 
 def test_an_edit_is_saved_with_its_reason_in_one_edit_and_the_form_stays(nodes: list[Node], panel: Any) -> None:
@@ -464,7 +463,7 @@ def test_what_others_save_is_shown_while_nothing_is_typed(nodes: list[Node], pan
     saved(page)
 
 
-def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], panel: Any, accessible: Any, screenshot: Any) -> None:
+def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], panel: Any, accessible: Any) -> None:
     one, two = panel(nodes[0], allowed=(STALE,)), panel(nodes[1])
     unfold(one)
     unfold(two)
@@ -485,7 +484,6 @@ def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], 
     expect(clash).to_contain_text("13")
     expect(clash).to_contain_text("11")
     accessible(one)
-    screenshot(one, "three-way")
     view.get_by_role("button", name="Go on with this").click()
     expect(view).to_be_visible()  # nothing is chosen for anybody
     view.get_by_role("button", name="Not now").click()

@@ -102,7 +102,7 @@ def rows(table: Locator) -> dict[str, list[str]]:
     return found
 
 
-def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any) -> None:
     nodes = tear(
         lambda n: edit(n, A, "left is right", alias="left", comment="of the left"),
         lambda n: edit(n, A, MARKUP, alias="right", **{"min-paths": "1"}),
@@ -127,7 +127,6 @@ def test_a_value_is_taken_with_one_click(tear: Any, visit: Any, accessible: Any,
     assert "<script>alert(1)</script>" in heads[1 + right] and "\\u202e" in heads[1 + right]
     assert page.evaluate("document.querySelectorAll('main script, main img').length") == 0
     accessible(page)
-    screenshot(page, "conflicts")
     card(page, A).get_by_label("Reason").fill("agreed on the phone")
     card(page, A).get_by_role("button", name=re.compile("written by .+@n2")).click()
     expect(page.locator(".conflict")).to_have_count(0)

@@ -47,7 +47,7 @@ def opened(visit: Any, node: Any, answer: Callable[[Any], None], at: str = "#/ev
     return page
 
 
-def test_what_happens_comes_on_top_and_what_is_there_stays(calm: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_what_happens_comes_on_top_and_what_is_there_stays(calm: Any, visit: Any, accessible: Any) -> None:
     page = visit(calm, "#/events").page
     page.wait_for_selector(".event")
     first = page.locator(".event").first.element_handle()
@@ -67,7 +67,6 @@ def test_what_happens_comes_on_top_and_what_is_there_stays(calm: Any, visit: Any
         assert page.locator(f".event[data-cursor='{cursor}']").get_attribute("data-same") == "yes" and first.is_visible()
         assert came.locator(".state").get_attribute("data-state") == "degraded" and "LUN on a node" in came.inner_text()
         accessible(page)
-        screenshot(page, "events")
     finally:
         calm.ask_host(f"reinstate path {device(1, 1)}")
     page.locator(".event:has-text('vmpool-b'):has-text('on n1 is healthy')").first.wait_for()

@@ -43,7 +43,7 @@ def opened(page: Any, edit: str) -> Any:
     return found.locator(".opened")
 
 
-def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n2, "#/history").page
     first = change(n1, LUN_B, "before", no_path_retry="5")
@@ -60,7 +60,6 @@ def test_an_edit_appears_and_what_it_replaces_grows_old_in_place(cluster: Any, v
     assert page.locator(".entry").first.get_attribute("data-edit") == second, "the newest is above"
     page.wait_for_selector(".newest:has-text('applied on 3 of 3 nodes')")
     accessible(page)
-    screenshot(page, "history")
 
 
 def test_how_far_an_edit_has_come_is_told_node_by_node(cluster: Any, visit: Any, accessible: Any) -> None:

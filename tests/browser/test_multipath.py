@@ -55,7 +55,7 @@ def shows(page: Any, wwid: str, node: str, state: str) -> None:
 # -- what happens -----------------------------------------------------------------------------------------------------
 
 
-def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1).page
     shows(page, LUN_A, "n2", "healthy")
@@ -80,7 +80,6 @@ def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visi
     assert cell(page, LUN_A, "n2").get_attribute("data-same") == row(page, LUN_A).get_attribute("data-same") == "yes"
     page.wait_for_selector(".chip[data-state=degraded] strong:text-is('1')")
     accessible(page)
-    screenshot(page, "multipath-degraded")
     n2.ask_host(f"reinstate path {device(0, 1)}")
     page.wait_for_function(reads, arg=[element, "healthy"], timeout=3000)
     assert page.evaluate("() => window.moved") == 0, "no element came or went: nothing flickers"
@@ -106,7 +105,7 @@ def test_rows_keep_their_place_while_somebody_is_there_and_say_so(cluster: Any, 
     page.wait_for_function("() => document.querySelector('.grid-row .lun-name').textContent === 'vmpool-a'")
 
 
-def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, _, n3 = cluster.nodes
     page = visit(n1).page
     detail = open_row(page, LUN_B)
@@ -123,7 +122,6 @@ def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster:
     assert "an expected path is gone" in card.locator(".reasons").inner_text()
     assert card.locator("h3").get_attribute("data-same") == other.get_attribute("data-same") == "yes"
     accessible(page)
-    screenshot(page, "multipath-paths")
     page.get_by_role("button", name="Expect fewer paths on n3").click()
     dialog = page.get_by_role("dialog")
     assert "1 path stays expected:" in dialog.inner_text() and "1 path is given up:" in dialog.inner_text()
@@ -337,7 +335,7 @@ def test_the_grid_is_used_by_keyboard_alone(cluster: Any, visit: Any) -> None:
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any, screenshot: Any, scheme: str) -> None:
+def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any, scheme: str) -> None:
     page = visit(cluster.nodes[0], viewport={"width": 360, "height": 740}, color_scheme=scheme, locale="de-DE").page
     page.wait_for_selector(".grid-row")
     accessible(page)
@@ -348,16 +346,14 @@ def test_a_narrow_screen(cluster: Any, visit: Any, accessible: Any, screenshot: 
     assert page.locator(".grid-row .name").first.bounding_box()["x"] == grid["x"]
     page.evaluate("() => { document.querySelector('.grid').scrollLeft = 80; }")
     assert page.locator(".grid-row .name").first.bounding_box()["x"] == grid["x"], "the first column stays"
-    screenshot(page, f"multipath-360-{scheme}")
 
 
-def test_dark(cluster: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_dark(cluster: Any, visit: Any, accessible: Any) -> None:
     page = visit(cluster.nodes[0], color_scheme="dark").page
     cluster.nodes[1].ask_host(f"fail path {device(0, 1)}")
     shows(page, LUN_A, "n2", "degraded")
     open_row(page, LUN_A)
     accessible(page)
-    screenshot(page, "multipath-dark")
 
 
 def test_paper_has_every_row(cluster: Any, visit: Any) -> None:

@@ -27,7 +27,7 @@ def opened_map(page: Any, name: str, alias: str) -> Any:
     return found
 
 
-def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, accessible: Any, screenshot: Any) -> None:
+def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, accessible: Any) -> None:
     n1, n2, _ = cluster.nodes
     page = visit(n1, "#/nodes?node=n2").page
     found = opened_map(page, "n2", "vmpool-a")
@@ -51,7 +51,6 @@ def test_a_failed_path_is_seen_in_the_same_line(cluster: Any, visit: Any, access
             "(item) => item.querySelector('.tallies').innerText.includes('1 degraded')", arg=node(page, "n2").element_handle()
         )
         accessible(page)
-        screenshot(page, "nodes")
     finally:
         n2.ask_host(f"reinstate path {device(0, 1)}")
     page.wait_for_function("(line) => line.isConnected && line.dataset.state === 'active'", arg=line)

@@ -1,6 +1,7 @@
 // The one search behind the fields of all panels: the agent says which LUNs a text means, and each of them can be taken with a click.
 
 import { get } from "./api.js";
+import { copyButton } from "./copy.js";
 import { button, h, keyed, named, text } from "./dom.js";
 import { serially } from "./live.js";
 import { t } from "./strings.js";
@@ -97,7 +98,7 @@ export class Finder {
     return h("li", {},
       removed && !this.#all ? h("a", { href }, named(name)) : button(named(name), () => this.#take(wwid), { class: "small" }),
       named(why.filter(Boolean).join(" "), { class: "muted" }), code,
-      button(t("multipath.copy"), () => this.#copy(code), { class: "quiet small" }),
+      copyButton(wwid, code),
       !configured && !removed && h("span", { class: "muted" }, t("multipath.not-configured")));
   }
 
@@ -106,14 +107,5 @@ export class Finder {
     this.#input.value = wwid;
     this.#input.focus();
     for (const kind of ["input", "change"]) this.#input.dispatchEvent(new Event(kind));
-  }
-
-  async #copy(code) {
-    try {
-      await navigator.clipboard.writeText(code.textContent);
-      this.#app.notice(t("multipath.copied", { text: code.textContent }));
-    } catch {
-      getSelection().selectAllChildren(code);
-    }
   }
 }

@@ -2,6 +2,7 @@
 // place among the others.
 
 import { get, segment } from "../api.js";
+import { copyButton } from "../copy.js";
 import { attr, button, fill, freshId, h, keyed, mark, named, text } from "../dom.js";
 import { serially } from "../live.js";
 import { ago, compare, size, t, time } from "../strings.js";
@@ -45,8 +46,9 @@ export class Detail {
   update(row) {
     this.#row = row;
     text(this.title, row.name);
+    const wwid = h("code", {}, row.id);
     const facts = [
-      [t("multipath.wwid"), [h("code", {}, row.id), button(t("multipath.copy"), () => this.#copy(), { class: "quiet small" })]],
+      [t("multipath.wwid"), [wwid, copyButton(row.id, wwid)]],
       [t("multipath.column.array"), named(row.array || "–")],
       [t("multipath.column.size"), row.size === null ? "–" : size(row.size)],
       [t("multipath.column.storages"), named(row.storages.join(", ") || "–")],
@@ -153,15 +155,6 @@ export class Detail {
       (item, { paths }) => keyed(item.lastElementChild, paths, ({ id }) => id, pathLine, paintPath));
     const none = ports.childElementCount === 0;
     element.classList.toggle("empty", none);
-  }
-
-  async #copy() {
-    try {
-      await navigator.clipboard.writeText(this.#row.id);
-      this.#app.notice(t("multipath.copied", { text: this.#row.id }));
-    } catch {
-      getSelection().selectAllChildren(this.facts.querySelector("code"));
-    }
   }
 
   async #accept(nodes) {

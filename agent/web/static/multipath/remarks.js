@@ -1,6 +1,7 @@
 // What is to be said of a cell beside its state and its paths: why it is so, what is worth knowing although it works, who accepted its paths.
 
 import { attr, h, keyed, mark, named, text } from "../dom.js";
+import { who } from "../history/who.js";
 import { codeText, isGrave, t, time, tOr } from "../strings.js";
 import { stateWord } from "./cells.js";
 import { isKnown } from "./paths.js";
@@ -20,9 +21,9 @@ export function queueingText({ queueing }) {
 /** Who accepted the paths, until when and why; empty if nobody did. */
 export function acceptedText({ acked }) {
   if (!acked) return "";
-  const by = [acked.person, acked.by || "?"].filter(Boolean).join("@");
-  const who = acked.expires ? t("multipath.accepted-until", { by, until: time(acked.expires) }) : t("multipath.accepted-by", { by });
-  return acked.reason ? `${who}: ${acked.reason}` : who;
+  const by = who({ author: acked.by || "?", person: acked.person });
+  const said = acked.expires ? t("multipath.accepted-until", { by, until: time(acked.expires) }) : t("multipath.accepted-by", { by });
+  return acked.reason ? `${said}: ${acked.reason}` : said;
 }
 
 /** All of it, `{key, code, text, state}` each; `state` is "" for what has no look of its own. */
