@@ -435,6 +435,26 @@ def test_a_save_whose_answer_is_lost_is_a_save(nodes: list[Node], panel: Any) ->
     expect(page.get_by_label("Reason")).to_have_value("")
 
 
+def test_a_save_of_unknown_outcome_is_not_called_unsaved(nodes: list[Node], panel: Any) -> None:
+    page = panel(nodes[0], allowed=("status of 507", STALE))
+    page.route("**/v1/config/edits", lambda route: route.fulfill(status=507, json={"code": "outcome-unknown", "detail": "disk full"}))
+    option(page, "polling-interval").fill("14")
+    save(page)
+    bar = page.get_by_role("form", name="Changes that may be saved")
+    expect(bar).to_contain_text("disk full")
+    expect(page.locator("body")).not_to_contain_text(re.compile("not saved|Saved"))
+    with page.expect_response(re.compile("dry_run")):
+        option(page, "polling-interval").fill("15")
+    expect(bar.get_by_text("The last save may count")).to_be_visible()
+    expect(bar).to_contain_text("disk full")
+
+    nodes[1].run("defaults", "set", "polling-interval=14")  # as if it came back from there
+    expect(field(page, "polling-interval")).to_contain_text("was 14")
+    expect(option(page, "polling-interval")).to_have_value("15")
+    expect(page.get_by_text("The last save may count")).to_be_hidden()
+    expect(page.locator(".moved")).to_be_hidden()
+
+
 def test_what_was_typed_after_a_lost_answer_stands_on_what_was_saved(nodes: list[Node], panel: Any) -> None:
     page = panel(nodes[0], allowed=(LOST, STALE))
     lose_answers(page, "/v1/config/edits", "POST")

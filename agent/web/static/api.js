@@ -17,6 +17,11 @@ export class Problem extends Error {
     /** What was asked for. */
     this.path = path;
   }
+
+  /** Whether a write that ended so may count all the same. */
+  get uncertain() {
+    return this.code === UNREACHABLE || this.code === "outcome-unknown";
+  }
 }
 
 /** The agent did not answer, or not to the end. */

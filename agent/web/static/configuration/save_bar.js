@@ -11,14 +11,15 @@ export class SaveBar {
     const id = freshId("reason");
     this.goTo = goTo;
     this.what = h("p", { role: "status" });
+    this.uncertain = h("p", { role: "alert", hidden: true }, h("strong", {}, t("configuration.uncertain-what")));
     this.findings = h("ul", { class: "findings", "aria-label": t("configuration.findings") });
     this.fault = h("p", { class: "fault", role: "alert", hidden: true }, h("bdi"), " ", h("a", { href: "#/conflicts" }, t("configuration.to-conflict")));
     this.input = h("input", { id, type: "text", name: "reason", maxlength: 4096, autocomplete: "off", placeholder: t("configuration.reason-why") });
     this.discard = button(t("configuration.discard"), discard, { class: "quiet" });
     this.preview = button(t("configuration.part.preview"), preview);
     this.save = h("button", { type: "submit", class: "primary" }, t("configuration.save"));
-    this.element = h("form", { class: "save-bar", "aria-label": t("configuration.unsaved"), hidden: true },
-      this.what, this.findings, this.fault,
+    this.element = h("form", { class: "save-bar", hidden: true },
+      this.what, this.uncertain, this.findings, this.fault,
       h("div", { class: "row-of-controls" }, h("label", { class: "reason", for: id }, t("configuration.reason"), this.input), this.discard, this.preview, this.save));
     this.element.addEventListener("submit", (event) => {
       event.preventDefault();
@@ -34,9 +35,11 @@ export class SaveBar {
     this.input.value = value;
   }
 
-  update({ said, problems, fault, busy, locked, name }) {
+  update({ said, problems, fault, uncertain, busy, locked, name }) {
     // A reason that somebody typed is not put out of sight.
     this.element.hidden = said.length === 0 && this.reason === "";
+    attr(this.element, "aria-label", t(uncertain ? "configuration.uncertain" : "configuration.unsaved"));
+    this.uncertain.hidden = !uncertain;
     const more = said.length - SAID;
     text(this.what, said.length === 0 ? t("configuration.preview-nothing") : `${t("configuration.changes", { n: said.length })}: ${[...said.slice(0, SAID), ...(more > 0 ? [t("configuration.more-changes", { n: more })] : [])].join(", ")}`);
     paintKinds(this.findings, problems, (found) =>

@@ -1,6 +1,6 @@
 // Configuration: a draft of the cluster's options, LUNs, storages and overrides, checked while it is typed and saved as one edit.
 
-import { get, Problem, read, UNREACHABLE } from "../api.js";
+import { get, Problem, read } from "../api.js";
 import { Defaults } from "../configuration/defaults.js";
 import { DEFAULTS, documentOf, Draft, STORAGE, WWID } from "../configuration/draft.js";
 import { paintKinds } from "../configuration/findings.js";
@@ -50,7 +50,7 @@ class Configuration {
   #found = { problems: [], fault: null };
   #timer = 0;
   #saving = false;
-  /** Writes that were sent and never answered. */
+  /** Writes that were sent, and of which nobody knows whether they count, each with its `fault`. */
   #lost = [];
   #visible = false;
   /** The control of a part that had the focus last. */
@@ -270,10 +270,13 @@ class Configuration {
     const touched = this.#draft.touched;
     const said = [...touched, ...(this.#parts.overrides.dirty ? [OVERRIDES] : [])].map((key) => `${keyName(key, this.#names)} (${t(`configuration.${this.#draft.unlists(key) ? "unlisted" : this.#draft.status(key) || "changed"}`)})`);
     const lint = this.#parts.overrides.dirty ? this.#parts.overrides.errors.map((found) => ({ ...found, key: OVERRIDES, option: "" })) : [];
+    const uncertain = this.#lost.length > 0;
+    // What the agent said of such a write outlasts the checks of the draft.
+    const fault = this.#found.fault ?? this.#lost.find((each) => each.fault.status)?.fault;
     const wasOpen = !this.bar.element.hidden;
-    this.bar.update({ said, problems: [...this.#found.problems.filter(({ key }) => key !== OVERRIDES), ...lint], fault: this.#found.fault, busy: this.#saving, locked, name: (key) => keyName(key, this.#names) });
+    this.bar.update({ said, problems: [...this.#found.problems.filter(({ key }) => key !== OVERRIDES), ...lint], fault, uncertain, busy: this.#saving, locked, name: (key) => keyName(key, this.#names) });
     if (wasOpen && this.bar.element.hidden) this.#goOn();
-    this.#app.badge("configuration", this.#dirty ? "•" : "", t("configuration.unsaved"));
+    this.#app.badge("configuration", this.#dirty ? "•" : "", t(uncertain ? "configuration.uncertain" : "configuration.unsaved"));
   }
 
   /** The bar is gone, and the focus with it: it goes back to what was worked at, else to the part's search or its tab. */
@@ -326,14 +329,14 @@ class Configuration {
       if (!this.#visible) return this.#putOff();
       if (!(await sure(writes, answers, this.#names))) return false;
     }
-    this.#lost = [];
-    for (const [index, each] of writes.entries()) {
+    for (const each of writes) {
       try {
         await each.send();
       } catch (fault) {
-        if (fault.code === UNREACHABLE) this.#lost = writes.slice(index, index + 1);
+        if (fault.uncertain) this.#lost = [{ ...each, fault }];
         throw fault;
       }
+      this.#lost = this.#lost.filter(({ path }) => path !== each.path);
       this.#found = { problems: [], fault: null };
     }
     return true;
@@ -365,7 +368,7 @@ class Configuration {
   }
 
   async #discard() {
-    const sure = await dialog({ title: t("configuration.discard-title"), content: h("p", {}, t("configuration.discard-what")), action: t("configuration.discard"), cancel: t("shell.cancel"), danger: true });
+    const sure = await dialog({ title: t("configuration.discard-title"), content: [h("p", {}, t("configuration.discard-what")), this.#lost.length > 0 && h("p", {}, t("configuration.uncertain-what"))], action: t("configuration.discard"), cancel: t("shell.cancel"), danger: true });
     if (!sure) return;
     this.#lost = [];
     this.#draft.clear();
