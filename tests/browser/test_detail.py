@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from playwright.sync_api import expect
 
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, device, path_id
@@ -226,3 +227,18 @@ def test_on_all_nodes_and_in_german(cluster: Any, visit: Any, accessible: Any) -
     assert {key: ack["paths"] for key, ack in acks(n1).items() if key.endswith(LUN_A)} == {
         f"ack/{each.name}/{LUN_A}": path_id(each, 1) for each in (n2, n3)
     }
+
+
+def test_a_fault_that_began_while_the_agent_was_away_is_since_before(cluster: Any, visit: Any) -> None:
+    n1 = cluster.nodes[0]
+    n1.stop()
+    try:
+        n1.ask_host(f"fail path {device(0, 1)}")
+    finally:
+        n1.start_agent()
+    since = opened(visit(n1).page, LUN_A).locator(".facts .state")
+    expect(since).to_have_text(re.compile(r"^degraded since before \d+ \w+.* \d\d:\d\d:\d\d$"))
+    n1.ask_host(f"reinstate path {device(0, 1)}")
+    expect(since).to_contain_text("healthy")
+    n1.ask_host(f"fail path {device(0, 1)}")
+    expect(since).to_have_text(re.compile(r"^degraded since \d"))
