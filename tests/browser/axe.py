@@ -14,7 +14,8 @@ from playwright.sync_api import Page
 
 VERSION = "4.10.3"
 SHA256 = "0f2b4d7dcdf7d1219df8d1959ad68e565f51d14c3f0d88bb71cd59abeb956292"
-WCAG_22 = {"target-size": {"enabled": True}}
+MORE_RULES = {name: {"enabled": True} for name in ("target-size", "label-content-name-mismatch")}
+"""Of WCAG 2.2 AA, and off by default. Best practices are on by default."""
 COLOURS = ["color-contrast", "link-in-text-block"]
 
 
@@ -56,7 +57,7 @@ def broken_rules(page: Page, script: str) -> list[str]:
     if not page.evaluate("() => 'axe' in window"):
         page.evaluate(f"() => {{ {script} }}")
     found = []
-    schemes: dict[Literal["dark", "light"], dict[str, object]] = {"dark": {"runOnly": COLOURS}, "light": {"rules": WCAG_22}}
+    schemes: dict[Literal["dark", "light"], dict[str, object]] = {"dark": {"runOnly": COLOURS}, "light": {"rules": MORE_RULES}}
     for scheme, rules in schemes.items():
         page.emulate_media(color_scheme=scheme, reduced_motion="reduce")
         for rule in page.evaluate(

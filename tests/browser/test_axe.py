@@ -35,8 +35,15 @@ def test_the_login(cluster: Cluster, visit: Any, axe: Check) -> None:
     page.goto(f"http://127.0.0.1:{cluster.nodes[0].web_port}/login")
     page.wait_for_selector("pre")
     axe(page, "login")
-    page.locator("main").evaluate("main => main.append(document.createElement('button'))")
-    assert "button-name" in "".join(broken_rules(page, source())), "what is broken is found"
+    page.locator("main").evaluate(
+        """(main) => {
+          const make = (tag, members) => Object.assign(document.createElement(tag), members);
+          main.append(make("button"), make("button", { textContent: "Save", ariaLabel: "Write" }), make("h4", { textContent: "Deep" }));
+        }"""
+    )
+    found = "".join(broken_rules(page, source()))
+    for rule in ("button-name", "label-content-name-mismatch", "heading-order"):  # WCAG, experimental, best practice
+        assert rule in found, "what is broken is found"
 
 
 def test_multipath_nodes_history_and_events(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> None:

@@ -264,7 +264,7 @@ def test_a_write_that_a_conflict_refuses_leads_to_it(tear: Any, visit: Any) -> N
     page.get_by_label(f"Name of {LUN_A}").fill("third")
     expect(page.locator(".save-bar .fault")).to_contain_text("changed on both sides")
     page.locator(".save-bar").get_by_role("link", name="To the conflict").click()
-    expect(card(page, A).get_by_role("button", name=re.compile("Take the value")).first).to_be_focused()
+    expect(card(page, A).get_by_role("button", name=re.compile("Take this value")).first).to_be_focused()
 
 
 @pytest.mark.parametrize("options", [{"locale": "de-DE"}, {"color_scheme": "dark"}], ids=["german", "dark"])

@@ -199,7 +199,7 @@ def test_settle_a_conflict(job: Job, site: Cluster) -> None:
     for number, cards in ((5, 0), (4, 1)):
         job.page.get_by_role("searchbox").fill(device(number, 0))
         expect(job.page.locator(".conflict:visible")).to_have_count(cards)
-    job.page.get_by_role("button", name=re.compile("Take the value.*n2")).click()
+    job.page.get_by_role("button", name=re.compile("Take this value.*n2")).click()
     expect(job.page.locator(".conflict")).to_have_count(0)
     assert aliases(n1)[wwid(4)] == "right"
     job.took(2)

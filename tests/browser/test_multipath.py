@@ -61,7 +61,7 @@ def test_a_fault_is_seen_within_a_second_in_the_same_elements(cluster: Any, visi
     shows(page, LUN_A, "n2", "healthy")
     element, line = cell(page, LUN_A, "n2").element_handle(), row(page, LUN_A).element_handle()
     label = element.get_attribute("aria-label") or ""  # it may say too that this cell changed often
-    assert element.inner_text() == "2/2" and label.startswith("n2: healthy, 2 of 2 paths usable")
+    assert element.inner_text() == "2/2" and label.startswith("n2: healthy, 2/2 paths usable")
     page.evaluate("([a, b]) => { a.dataset.same = b.dataset.same = 'yes'; window.moved = 0; }", [element, line])
     page.evaluate(
         """() => {

@@ -67,10 +67,10 @@ def _last_known(body: dict[str, Any]) -> None:
     rows[LUN_B]["cells"]["n3"] = ["unknown", 2, 2, ["reporter-offline"], "healthy", ["merged-luns"]]
 
 
-def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any) -> None:
+def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any, axe: Any) -> None:
     page = told(_flagged)
     expect(cell(page, LUN_B, 2)).to_have_attribute("data-flag", "grave")
-    usable = "healthy, 2 of 2 paths usable"
+    usable = "healthy, 2/2 paths usable"
     expect(cell(page, LUN_B, 2)).to_have_attribute("aria-label", f"n2: {usable}; {TABLE[MERGED_LUNS].words}")
     said = f"n1: {usable}; {TABLE[SINGLE_FAILURE_DOMAIN].words}; {TABLE[MORE_THAN_PEERS].words}"
     expect(cell(page, LUN_A, 1)).to_have_attribute("aria-label", said)
@@ -84,6 +84,7 @@ def test_flags_of_healthy_cells_are_marked_and_said(told: Any, accessible: Any) 
     assert page.locator(".grid-row .lun-name").all_inner_texts() == ["vmpool-b", "vmpool-a"], "what puts data at risk goes before all"
     assert "2 with remarks (!)" in page.inner_text(".panel-head")
     accessible(page)
+    axe(page, "flags and what was last known")
 
 
 def test_what_was_remarkable_of_a_node_that_is_not_heard_is_only_last_known(told: Any) -> None:
@@ -173,7 +174,7 @@ def test_long_names_of_nodes_are_told_apart(told: Any, accessible: Any) -> None:
     cut = "(element) => element.scrollWidth > element.clientWidth || element.scrollHeight > element.clientHeight + 1"
     assert not any(head.locator(".node-name").evaluate(cut) for head in heads), "none is cut once more"
     for head, name in zip(heads, sorted(names, key=lambda name: name), strict=True):
-        assert str(head.get_attribute("aria-label")).startswith(f"{name}: ") and name in str(head.get_attribute("title"))
+        assert f"{name}: " in str(head.get_attribute("aria-label")) and name in str(head.get_attribute("title"))
     accessible(page)
 
 
@@ -217,7 +218,7 @@ def test_a_node_in_maintenance_is_named_so_and_its_tally_is_quiet(cluster: Any, 
     assert n1.ask("PUT", "/v1/members/n3/maintenance", {"on": True, "reason": "new HBA"}).status == 200
     try:
         expect(head.locator(".in-maintenance")).to_be_visible()
-        expect(head).to_have_attribute("aria-label", "n3: degraded, 1 of 2 LUNs not healthy; in maintenance")
+        expect(head).to_have_attribute("aria-label", "n3 1 maintenance. n3: degraded, 1 of 2 LUNs not healthy; in maintenance")
         open_row = row(page, LUN_A).locator("button.lun")
         open_row.click()
         expect(page.locator(".node-card", has=page.locator("h3 :text-is('n3')")).locator(".counts")).to_contain_text("in maintenance")

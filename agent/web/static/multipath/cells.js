@@ -17,13 +17,13 @@ export function cellText({ state, usable, expected, reasons }) {
 /** How grave flags are together: "grave", "noted", or "" if there are none. */
 export const gravityOf = (flags) => (flags.length === 0 ? "" : flags.some(isGrave) ? "grave" : "noted");
 
-/** The same in words. */
+/** A cell in words. They hold what is seen of it, by which speech input calls it (WCAG 2.5.3). */
 export function cellLabel(node, cell) {
   if (cell === undefined) return t("multipath.cell-none", { node });
-  const { state, usable, expected, reasons, last, flags } = cell;
-  const values = { node, state: stateWord(state), usable, expected };
+  const { state, usable, reasons, last, flags } = cell;
+  const values = { node, state: stateWord(state), paths: cellText(cell) };
   const counted = state !== "unknown" && state !== "pending" && usable !== null;
-  const key = !counted ? "multipath.cell-label-bare" : expected === null ? "multipath.cell-label-count" : "multipath.cell-label";
+  const key = counted ? "multipath.cell-label" : "multipath.cell-label-bare";
   const said = [t(key, values), ...reasons.map(codeText)];
   if (onLastPath(cell)) said.push(t("multipath.last-path"));
   if (last !== null) said.push(t("multipath.cell-last", { state: stateWord(last) }));

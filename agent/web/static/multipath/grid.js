@@ -161,10 +161,11 @@ export class Grid {
       const by = column === sort || (column === "name" && sort === "state");
       attr(cell, "aria-sort", by && sort !== "state" ? (down ? "descending" : "ascending") : index < FIXED.length || by ? "none" : null);
     });
-    nodes.forEach(({ state, label, count, away, maintenance }, index) => {
+    nodes.forEach(({ short, state, label, count, away, maintenance }, index) => {
       const button = cells[FIXED.length + index].firstElementChild;
       const [, tally, badge] = button.children;
-      attr(button, "aria-label", visible(label));
+      const seen = [short, count, maintenance && badge.textContent].filter(Boolean).join(" ");
+      attr(button, "aria-label", visible(`${seen}. ${label}`));
       attr(button, "title", visible(label));
       attr(button, "data-away", away || null);
       attr(button, "data-maintenance", maintenance || null);
@@ -183,7 +184,7 @@ export class Grid {
     const titles = FIXED.map((column, index) => h("div", { class: `head ${column}`, role: "columnheader", "aria-colindex": index + 1 },
       sorter(column, t(`multipath.column.${column}`))));
     const heads = nodes.map(({ name, short }, index) => h("div", { class: "head node", role: "columnheader", "aria-colindex": FIXED.length + index + 1 },
-      sorter(`node:${name}`, [named(short, { class: "node-name" }), h("span", { class: "marked tally" }), h("span", { class: "in-maintenance", hidden: true }, t("multipath.maintenance"))])));
+      sorter(`node:${name}`, [named(short, { class: "node-name" }), " ", h("span", { class: "marked tally" }), " ", h("span", { class: "in-maintenance", hidden: true }, t("multipath.maintenance"))])));
     this.head.replaceChildren(...titles, ...heads);
     this.#pattern = rowPattern(nodes.length);
     const longest = Math.max(0, ...nodes.map(({ short }) => short.length));

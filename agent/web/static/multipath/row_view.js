@@ -10,8 +10,8 @@ export const FIXED = ["name", "array", "size", "storages"];
 /** What rows of so many nodes are copied from. */
 export function rowPattern(nodes) {
   const toggle = h("button", { type: "button", class: "lun", tabindex: -1 }, h("span", { class: "mark" }),
-    h("span", { class: "words" }, named("", { class: "lun-name" }), h("span", { class: "lun-where", hidden: true }, named(""), h("span")),
-      named("", { class: "lun-sub mono" })), h("span", { class: "flag", hidden: true }, "!"));
+    h("span", { class: "words" }, named("", { class: "lun-name" }), " ", h("span", { class: "lun-where", hidden: true }, named(""), h("span")),
+      " ", named("", { class: "lun-sub mono" })), h("span", { class: "flag", hidden: true }, "!"));
   return h("div", { class: "grid-row", role: "row" },
     h("div", { class: "name", role: "rowheader", "aria-colindex": 1 }, toggle, h("a", { class: "conflicted", hidden: true }, h("span", { "aria-hidden": "true" }, "≠"))),
     h("div", { class: "array", role: "gridcell", "aria-colindex": 2, tabindex: -1, dir: "auto" }),
@@ -127,7 +127,9 @@ export class RowView {
   #label() {
     const { name, state, flags } = this.#row;
     attr(this.toggle, "aria-expanded", this.#open ? "true" : "false");
-    const said = [name, stateWord(state), ...flags.map(codeText)];
+    // First what is seen, by which speech input calls it.
+    const seen = [...this.words.children].filter((each) => !each.hidden && each.textContent).map((each) => each.textContent);
+    const said = [seen.join(" "), stateWord(state), ...flags.map(codeText)];
     if (this.#worst) said.push(this.#worst);
     if (!this.conflicted.hidden) said.push(t("multipath.conflict"));
     attr(this.toggle, "aria-label", visible(`${said.join(", ")}. ${t(this.#open ? "multipath.close" : "multipath.open", { name })}`));
