@@ -163,6 +163,17 @@ def relays() -> Iterator[Relays]:
     made.stop()
 
 
+def test_the_same_fault_on_many_nodes_has_one_banner(cluster: Any, visit: Any) -> None:
+    body = cluster.nodes[0].get("/v1/nodes")
+    for node, message in zip(body["nodes"], ("this", "that", "this"), strict=True):
+        node["apply"]["errors"] = [{"code": "not-installed", "message": message, "hint": ""}]
+    page = visit(cluster.nodes[0], loses=True).page
+    page.route("**/v1/nodes", lambda route: route.fulfill(json=body))
+    page.reload()
+    page.wait_for_selector(".problems li")
+    assert [title.partition(":")[0] for title in page.locator(".problem-title").all_inner_texts()] == ["n1, n3", "n2"]
+
+
 def test_a_lost_connection_is_told_and_taken_up_where_it_ended(
     calm: Node, cluster: Any, visit: Any, login_link: Any, relays: Relays
 ) -> None:

@@ -216,11 +216,13 @@ class Multipath {
       const names = nodes.filter((node) => node.state === state).map(({ node }) => node);
       if (names.length) found.push({ key: state, state, title: t("multipath.nodes-away", { n: names.length, state: t(`node.${state}`) }), message: names.join(", ") });
     }
-    for (const { node, state, apply } of nodes) {
-      for (const fault of ["offline", "suspect"].includes(state) ? [] : apply.errors) {
-        const more = fault.since ? t("multipath.times", { n: fault.count, since: time(fault.since) }) : "";
-        found.push({ key: `${node} ${fault.code}`, state: "failed", title: t("multipath.apply-failed", { node }), message: `${fault.message} (${fault.code})`, hint: fault.hint, more });
-      }
+    // The same fault on many nodes stands once, or it would push the grid off the screen.
+    const faults = nodes.filter(({ state }) => !["offline", "suspect"].includes(state)).flatMap(({ node, apply }) => apply.errors.map((fault) => ({ ...fault, node })));
+    for (const same of Map.groupBy(faults, ({ code, message, hint }) => JSON.stringify([code, message, hint])).values()) {
+      const [fault] = same;
+      const more = same.length === 1 && fault.since ? t("multipath.times", { n: fault.count, since: time(fault.since) }) : "";
+      const title = t("multipath.apply-failed", { node: same.map(({ node }) => node).join(", ") });
+      found.push({ key: `${fault.node} ${fault.code} ${fault.message}`, state: "failed", title, message: `${fault.message} (${fault.code})`, hint: fault.hint, more });
     }
     this.problems.hidden = found.length === 0;
     keyed(this.problems, found, ({ key }) => key,
