@@ -8,6 +8,7 @@ certainly nothing to tell cost no look (`agent.events.gist`).
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
 
 from agent import __version__
 from agent.edits.edit_view import applied_one, edit_line, is_late, short, why_applied, writer_of
@@ -134,28 +135,26 @@ class EventSources:
         came = {actor: (self._clock.get(actor, 0), counter) for actor, counter in replica.fold.clock.items()}
         self._clock = dict(replica.fold.clock)
         count = sum(new - old for old, new in came.values())
-        told = 0
-        for actor, (old, new) in came.items():
-            for counter in range(old + 1, min(new, old + limit("events_at_once") - told) + 1):
-                signed = replica.signed(Dot(actor, counter))
-                if signed is not None:
-                    told += 1
-                    edit = signed.edit
-                    keys = sorted(edit.changes)
-                    late, person = is_late(replica, edit), person_of(signed)
-                    self._events.note(
-                        "late-edit" if late else "edit",
-                        edit_line(edit, who(replica.signed_by(edit), person), late=late),
-                        edit=str(edit.dot),
-                        edit_kind=edit.kind,
-                        author=replica.signed_by(edit),
-                        person=person,
-                        reason=edit.reason,
-                        keys=keys[:KEYS_SHOWN],
-                        more_keys=max(0, len(keys) - KEYS_SHOWN),
-                    )
-        if count > told:
-            self._more("edit", count - told, f"{count - told} more edits arrived: see `pathmesh config history`")
+        most = limit("events_at_once")
+        dots = (Dot(actor, counter) for actor, (old, new) in came.items() for counter in range(old + 1, min(new, old + most) + 1))
+        told = sorted(islice(filter(None, map(replica.signed, dots)), most), key=lambda signed: sum(signed.edit.context.values()))
+        for signed in told:  # causes first
+            edit = signed.edit
+            keys = sorted(edit.changes)
+            late, person = is_late(replica, edit), person_of(signed)
+            self._events.note(
+                "late-edit" if late else "edit",
+                edit_line(edit, who(replica.signed_by(edit), person), late=late),
+                edit=str(edit.dot),
+                edit_kind=edit.kind,
+                author=replica.signed_by(edit),
+                person=person,
+                reason=edit.reason,
+                keys=keys[:KEYS_SHOWN],
+                more_keys=max(0, len(keys) - KEYS_SHOWN),
+            )
+        if (left := count - len(told)) > 0:
+            self._more("edit", left, f"{left} more edits arrived: see `pathmesh config history`")
 
     def _note_conflicts(self, keys: Iterable[str]) -> None:
         fold = self._engine.replica.fold

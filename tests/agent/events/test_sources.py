@@ -521,3 +521,13 @@ def test_every_kind_that_is_told_is_listed_and_every_listed_one_is_told() -> Non
     told = set(re.findall(r'(?:note|_tell)\(\s*"([a-z-]+)"', source)) | set(re.findall(r'"(late-edit)" if late else "(?:edit)"', source))
     told |= {"edit", AGENT_STOPPED, *(f"member-{state.value}" for state in MemberState)}
     assert told == set(KINDS)
+
+
+async def test_edits_that_are_told_together_stand_in_their_order(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    await heard(cluster, eventually)
+    watched, edits = Watched(cluster["n1"]), []
+    for number, name in enumerate(("n1", "n2", "n1")):
+        edits.append(await write(cluster[name], {KEY: {"comment": str(number)}}))
+        await eventually(lambda: cluster["n1"].engine.replica.fold.clock == cluster["n2"].engine.replica.fold.clock)
+    assert [event["edit"] for event in watched.of("edit")] == edits
