@@ -6,6 +6,8 @@ from typing import NamedTuple
 
 from starlette.responses import Response
 
+from agent.web.joining import ENTRY, join_modules
+
 STATIC = Path(__file__).with_name("static")
 TYPES = {
     ".html": "text/html; charset=utf-8",
@@ -31,12 +33,17 @@ class File(NamedTuple):
 
 
 def load_files(directory: Path = STATIC) -> dict[str, File]:
-    """Every file below the directory of a type that is served, by its path in it."""
-    found = {}
-    for path in sorted(directory.rglob("*")):
-        if path.suffix in TYPES and path.is_file():
-            found[path.relative_to(directory).as_posix()] = file_of(path.suffix, path.read_bytes())
-    return found
+    """What is served of a directory, by its path in it."""
+    texts = read_sources(directory)
+    if ENTRY in texts:
+        texts |= join_modules({name: text for name, text in texts.items() if name.endswith(".js")})
+    return {name: file_of(Path(name).suffix, text.encode()) for name, text in texts.items()}
+
+
+def read_sources(directory: Path = STATIC) -> dict[str, str]:
+    """Every file below the directory of a type that is served, as it is written."""
+    paths = (path for path in sorted(directory.rglob("*")) if path.suffix in TYPES and path.is_file())
+    return {path.relative_to(directory).as_posix(): path.read_text(encoding="utf-8") for path in paths}
 
 
 def file_of(suffix: str, data: bytes) -> File:

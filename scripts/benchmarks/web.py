@@ -23,6 +23,8 @@ ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "-
 FRAME_MS = 1000 / 60
 CELLS_A_ROW = 5
 PAUSE_SECONDS = 0.4
+WINDOW_SECONDS = 1.0
+"""A new window keeps the browser busy with itself for a part of this."""
 VIEW = {"width": 1440, "height": 900}
 
 MARKS = "() => performance.getEntriesByType('mark').map(({name, startTime, detail}) => ({name, at: startTime, detail}))"
@@ -79,6 +81,7 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
     luns, nodes = 200, 16
     with reported(luns, nodes) as (node, change):
         first = _first_paints(browser, node, luns, loads)
+        rested = _first_paints(browser, node, luns, loads // 2, WINDOW_SECONDS)
         page = open_page(browser, node, luns)
         latencies = _changes(page, node, change, rounds, nodes - 1, luns)
         bursts = _bursts(page, change, rounds)
@@ -86,6 +89,7 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
     return [
         Row("web 200 x 16: a cell changed, from the agent's store to the frame", "ms", latencies, Target(Judged.MEDIAN, 150)),
         Row("web 200 x 16: first paint", "ms", first, Target(Judged.MEDIAN, 300)),
+        Row("web 200 x 16: first paint in a window that was open before", "ms", rested),
         Row("web 200 x 16: the frame in which 1,000 cells change", "ms", bursts, Target(Judged.MEDIAN, round(FRAME_MS, 1))),
     ]
 
@@ -126,7 +130,7 @@ def open_page(browser: Browser, node: Node, luns: int) -> Page:
     return page
 
 
-def _first_paints(browser: Browser, node: Node, luns: int, loads: int) -> tuple[float, ...]:
+def _first_paints(browser: Browser, node: Node, luns: int, loads: int, rest: float = 0) -> tuple[float, ...]:
     """From the start of the navigation to the frame with the rows, each in a browser context of its own, so with nothing cached."""
     page = open_page(browser, node, luns)
     cookies = page.context.cookies()
@@ -136,6 +140,7 @@ def _first_paints(browser: Browser, node: Node, luns: int, loads: int) -> tuple[
         context = browser.new_context(viewport=VIEW)
         context.add_cookies(cookies)  # type: ignore[arg-type]
         page = context.new_page()
+        time.sleep(rest)
         page.goto(f"http://127.0.0.1:{node.web_port}/")
         found.append(_mark(page, "matrix-first-paint")["at"])
         context.close()

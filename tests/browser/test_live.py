@@ -147,7 +147,8 @@ def test_a_fault_of_the_page_stops_neither_a_loader_nor_who_else_listens(cluster
     opened = visit(cluster.nodes[0], allowed=(REPORTED,))
     found = opened.page.evaluate(
         """async (words) => {
-          const { Emitter, serially } = await import("/static/live.js");
+          const { Emitter } = await import("/static/live.js");
+          const { serially } = await import("/static/loaders.js");
           const told = [];
           const emitter = new Emitter();
           emitter.on("changed", () => { throw new Error(words); });
@@ -181,7 +182,7 @@ def test_what_is_refused_is_not_asked_for_again(cluster: Any, visit: Any) -> Non
     page = visit(cluster.nodes[0]).page
     refused = page.evaluate(
         """async () => {
-          const { serially } = await import("/static/live.js");
+          const { serially } = await import("/static/loaders.js");
           const { Problem } = await import("/static/api.js");
           const told = [];
           const tried = [400, 401, 403, 404, 408, 413, 415, 421, 422, 429, 500, 503, 0].map((status) =>
@@ -240,13 +241,13 @@ def test_an_early_answer_that_is_old_is_asked_for_anew(cluster: Any, visit: Any)
     held: list[Route] = []
     asked: list[str] = []
     page.on("request", lambda request: asked.append(request.url) if "/v1/matrix" in request.url else None)
-    page.route("**/static/multipath/rows.js", lambda route: held.append(route))
+    page.route("**/static/first.js", lambda route: held.append(route))
     page.add_init_script(TAKEN)
     page.goto(f"http://127.0.0.1:{n1.web_port}/", wait_until="commit")
     page.wait_for_function("() => window.taken")
     page.evaluate("() => { const now = Date.now; Date.now = () => now() + 6000; }")
     assert len(asked) == 1
-    page.unroute("**/static/multipath/rows.js")  # which lets go what is held
+    page.unroute("**/static/first.js")  # which lets go what is held
     shows(page, LUN_A, "n1", "healthy")
     assert len(asked) >= 2 and asked[1].endswith("/v1/matrix?brief=true")
 

@@ -105,6 +105,9 @@ export function mark(state) {
   return h("span", { class: "mark", "data-state": state, "aria-hidden": "true" });
 }
 
+/** Call `act` once the next frame is done. */
+export const afterPaint = (act) => requestAnimationFrame(() => setTimeout(act));
+
 let ids = 0;
 
 /** An id that no other element has. */

@@ -3,7 +3,7 @@
 import { get } from "./api.js";
 import { copyButton } from "./copy.js";
 import { button, h, keyed, named, text } from "./dom.js";
-import { serially } from "./live.js";
+import { serially } from "./loaders.js";
 import { t } from "./strings.js";
 
 const TYPING_MS = 200;

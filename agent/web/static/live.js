@@ -4,8 +4,6 @@ import { get, Problem, stream, UNREACHABLE } from "./api.js";
 import { loaders, serially } from "./loaders.js";
 import { t } from "./strings.js";
 
-export { paced, serially } from "./loaders.js";
-
 const FIRST_RETRY_MS = 250;
 const MOST_RETRY_MS = 3000;
 const SILENCE_MS = 12_000; // the agent says something at least every 5 seconds

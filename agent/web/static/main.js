@@ -6,7 +6,7 @@ import { keepFocus } from "./focus.js";
 import { Document, Live } from "./live.js";
 import { loaders } from "./loaders.js";
 import { notice, said, takeBack } from "./notices.js";
-import { FIRST, panelModule, PANELS, preload } from "./panels.js";
+import { detailModule, FIRST, panelModule, PANELS, preload } from "./panels.js";
 import { localize, t, time } from "./strings.js";
 import { countInTab, nameTab } from "./tab.js";
 
@@ -44,6 +44,7 @@ const app = {
     history.replaceState(history.state, "", address(parsed().panel, parameters));
   },
   address,
+  detailModule,
   /** Tell something for a few seconds. */
   notice,
   /** Tell a fault. One of the page itself is for its makers; one of the session is told as long as there is none. */

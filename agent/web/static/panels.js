@@ -1,11 +1,12 @@
 // The panels' modules and styles: had when they are needed first, or before that once the page has time.
 
-import { h } from "./dom.js";
+import { afterPaint, h } from "./dom.js";
 import { loaders } from "./loaders.js";
+import { mount } from "./panels/multipath.js";
 
 /** The panels in the order of the navigation: `#/name?parameters`. Each module has `mount(root, app)`, called when it is first shown. */
 export const PANELS = {
-  multipath: () => import("./panels/multipath.js"),
+  multipath: async () => ({ mount }),
   configuration: () => import("./panels/configuration.js"),
   conflicts: () => import("./panels/conflicts.js"),
   history: () => import("./panels/history.js"),
@@ -48,7 +49,7 @@ function style(name) {
 /** A panel's module, with the styles that it needs there. */
 export async function panelModule(name) {
   // A browser may remember that it could not have a module, but not under another name.
-  const module = once(name, () => (tries ? import(`./panels/${name}.js?${tries}`) : PANELS[name]()));
+  const module = once(name, () => (tries && name !== FIRST ? import(`./panels/${name}.js?${tries}`) : PANELS[name]()));
   const [found] = await Promise.all([module, ...(name === FIRST ? [] : MORE_STYLES.map(style))]);
   return found;
 }
@@ -62,6 +63,7 @@ export async function preload() {
     await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
     if (!loaders.busy) break; // what somebody looks at comes first
   }
+  if (!document.hidden) await new Promise(afterPaint);
   await detailModule().catch(() => {});
   for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // whoever needs it then says so
 }

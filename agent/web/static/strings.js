@@ -3,7 +3,6 @@
 import codes from "./strings/codes.js";
 import de from "./strings/de.js";
 import en from "./strings/en.js";
-import kinds from "./strings/events.js";
 
 const CATALOGUES = { en, de };
 const UNITS = ["byte", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
@@ -49,20 +48,21 @@ export function tOr(key, other) {
 /** What a code of the agent means; the code itself if its table has none such. */
 export const codeText = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
 
-/** The name of a kind of events; the kind itself if the agent's table has none such. */
-export const kindName = (kind) => (Object.hasOwn(kinds, kind) ? kinds[kind][language].name : kind);
-
 /** Whether somebody has to act on a code of the agent. */
 export const isGrave = (code) => Object.hasOwn(codes, code) && codes[code].severity === "error";
 
+/** Whether a number needs no formatter. */
+const isPlain = (value) => Number.isInteger(value) && Math.abs(value) < 1000;
+
 /** A number. */
-export const number = (value) => (Number.isInteger(value) && Math.abs(value) < 1000 ? String(value) : numbers().format(value));
+export const number = (value) => (isPlain(value) ? String(value) : numbers().format(value));
 
 /** A size in bytes, in binary units. */
 export function size(bytes) {
   if (!Number.isFinite(bytes)) return "";
   const power = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
-  return `${sizes().format(bytes / 2 ** (10 * power))} ${UNITS[power]}`;
+  const value = bytes / 2 ** (10 * power);
+  return `${isPlain(value) ? value : sizes().format(value)} ${UNITS[power]}`;
 }
 
 /** A time with its day, for what is written today is still read tomorrow; with the year if that is another. Takes a Date or RFC 3339 text. */

@@ -7,33 +7,48 @@ from pathlib import Path
 import pytest
 
 from agent.events.kinds import KINDS
-from agent.web.files import STATIC, TYPES, load_files
+from agent.web.files import STATIC, TYPES, load_files, read_sources
 from agent.web.icons import counting_icons
+from agent.web.joining import JOINED, join_modules
 from agent.web.page import CODES, EVENTS, page_files
 from store.codes.table import TABLE
 
 FILES = page_files()
-TEXT = {name: file.data.decode() for name, file in FILES.items()}
-SCRIPTS = [name for name in FILES if name.endswith(".js")]
+TEXT = {name: file.data.decode() for name, file in FILES.items() if name != JOINED} | read_sources()
+SCRIPTS = [name for name in TEXT if name.endswith(".js")]
 PAGES = [name for name in FILES if name.endswith(".html")]
 
 
 def test_every_file_is_served() -> None:
-    made = {CODES, EVENTS, *counting_icons()}
+    made = {CODES, EVENTS, JOINED, *counting_icons()}
     assert {path.relative_to(STATIC).as_posix() for path in STATIC.rglob("*") if path.is_file()} == set(FILES) - made
     assert {"index.html", "login.html", "main.js", "style.css"} <= set(FILES)
     assert all(file.etag.startswith('"') and file.media_type in TYPES.values() for file in FILES.values())
 
 
 def test_the_first_paint_asks_at_once_for_what_it_needs_and_for_no_more() -> None:
-    needed, todo = set(), ["main.js", "panels/multipath.js"]
+    needed, todo = set(), ["main.js"]
     while todo:
         name = todo.pop()
         if name not in needed:
             needed.add(name)
-            targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', TEXT[name], re.MULTILINE)
-            todo += [(STATIC / name).parent.joinpath(target).resolve().relative_to(STATIC).as_posix() for target in targets]
+            targets = re.findall(r'^(?:import|export) .*from "([^"]+)";', FILES[name].data.decode(), re.MULTILINE)
+            todo += [target.removeprefix("/static/") for target in targets]
     assert set(re.findall(r'"/static/([^"]+\.js)"', TEXT["index.html"])) == needed, "see the modulepreload links of index.html"
+    assert TEXT["index.html"].count("/static/") <= 7, "beside the icon, no more than a browser has connections"
+
+
+@pytest.mark.parametrize(
+    "line", ["export let a = 1;", "export { a };", 'import { a as b } from "./c.js";', "await a();", 'const a = import("./c.js");']
+)
+def test_what_would_mean_something_else_when_joined_is_refused(line: str) -> None:
+    with pytest.raises(ValueError, match=r"a/b\.js: cannot be joined"):
+        join_modules({"main.js": 'import { a } from "./a/b.js";', "a/b.js": line})
+
+
+def test_modules_that_import_each_other_are_not_joined() -> None:
+    with pytest.raises(ValueError, match="cycle"):
+        join_modules({"main.js": 'import { a } from "./a.js";', "a.js": 'import { b } from "./main.js";'})
 
 
 def test_nothing_that_is_no_file_of_the_page_is_served(tmp_path: Path) -> None:

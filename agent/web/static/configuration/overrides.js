@@ -2,7 +2,7 @@
 
 import { write } from "../api.js";
 import { h, text } from "../dom.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { said } from "../notices.js";
 import { t } from "../strings.js";
 import { Editor } from "./editor.js";

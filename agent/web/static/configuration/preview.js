@@ -3,7 +3,7 @@
 import { get, Problem, write } from "../api.js";
 import { button, fill, h, named } from "../dom.js";
 import { diffView, unifiedLines } from "../history/diff.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { t } from "../strings.js";
 import { kindsView } from "./findings.js";
 

@@ -3,7 +3,7 @@
 import { get } from "../api.js";
 import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
 import { Finder } from "../finder.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { compare, size, t } from "../strings.js";
 import { WWID } from "./draft.js";
 

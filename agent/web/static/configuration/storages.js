@@ -2,7 +2,7 @@
 
 import { get } from "../api.js";
 import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { stateWord } from "../multipath/cells.js";
 import { codeText, compare, size, t } from "../strings.js";
 import { STORAGE, WWID } from "./draft.js";

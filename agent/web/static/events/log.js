@@ -1,7 +1,8 @@
 // The events that the page holds, by cursor: the newest first of all, the rest of what the agent keeps when it is asked for, and what comes.
 
 import { get } from "../api.js";
-import { serially, Store } from "../live.js";
+import { Store } from "../live.js";
+import { serially } from "../loaders.js";
 
 const FIRST = 500;
 const PAGE = 1000;

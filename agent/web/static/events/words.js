@@ -4,12 +4,15 @@
 import { keyName } from "../history/keys.js";
 import { who } from "../history/who.js";
 import { stateWord } from "../multipath/cells.js";
-import { codeText, compare, kindName, language, number, t, tOr } from "../strings.js";
+import { codeText, compare, language, number, t, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 
 const PATHS_SAID = 4;
 const NODES_SAID = 4;
 const KEYS_SAID = 3;
+
+/** The name of a kind of events; the kind itself if the agent's table has none such. */
+export const kindName = (kind) => (Object.hasOwn(kinds, kind) ? kinds[kind][language].name : kind);
 
 /** An event as `{words, ours}`: its text, and whether it is in the page's language. `names` gives the names of LUNs. */
 export function wordsOf(event, names) {

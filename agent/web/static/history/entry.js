@@ -2,7 +2,7 @@
 
 import { get, Problem, segment } from "../api.js";
 import { attr, button, fill, freshId, h, keyed, mark, named, text } from "../dom.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { t, time, tOr } from "../strings.js";
 import { diffView, optionLines } from "./diff.js";
 import { actionWord, changeName, revertible, short, summary } from "./keys.js";

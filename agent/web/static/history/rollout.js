@@ -2,7 +2,7 @@
 
 import { get, segment } from "../api.js";
 import { attr, fill, h, keyed, mark, named, text } from "../dom.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { compare, number, t, tOr } from "../strings.js";
 
 const FIRST_MS = 500;

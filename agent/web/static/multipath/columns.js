@@ -49,8 +49,9 @@ export class Tallies {
 
   #add(row, step) {
     row.cells.forEach(({ state }, node) => {
-      if (!this.#counts.has(node)) this.#counts.set(node, CELL_STATES.map(() => 0));
-      if (state !== "absent") this.#counts.get(node)[cellRank(state)] += step;
+      let counts = this.#counts.get(node);
+      if (counts === undefined) this.#counts.set(node, (counts = CELL_STATES.map(() => 0)));
+      if (state !== "absent") counts[cellRank(state)] += step;
     });
   }
 

@@ -4,7 +4,7 @@
 import { get, segment } from "../api.js";
 import { copyButton } from "../copy.js";
 import { attr, button, fill, freshId, h, keyed, mark, named, text } from "../dom.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { ago, compare, size, t, time } from "../strings.js";
 import { acceptable, acceptPaths } from "./accept.js";
 import { onLastPath, stateWord } from "./cells.js";

@@ -4,7 +4,7 @@ const PATIENCE_MS = 10_000;
 /** What is taken later than this is asked for anew: much may have happened meanwhile. */
 const FRESH_MS = 5000;
 
-let asked = /^(#\/?(multipath.*)?)?$/.test(location.hash) ? ask() : null;
+let asked = location.pathname === "/" && /^(#\/?(multipath.*)?)?$/.test(location.hash) ? ask() : null;
 
 async function ask() {
   try {

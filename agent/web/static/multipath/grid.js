@@ -3,13 +3,16 @@
 // Rows are keyed. A row's element is the same one for as long as the row stays near the view, and changes are written into its cells, so
 // scroll, selection, focus and open rows stay. Rows have one height; an open one has a second element below it whose height is measured.
 
-import { attr, h, named, place, text, visible } from "../dom.js";
+import { afterPaint, attr, h, named, place, text, visible } from "../dom.js";
 import { t } from "../strings.js";
 import { Cursor } from "./cursor.js";
 import { Pointer } from "./pointer.js";
 import { FIXED, rowPattern, RowView } from "./row_view.js";
 
 const ROW_PX = 42;
+/** The least heights of its head, and of what stands above it. */
+const HEAD_PX = 40;
+const ABOVE_PX = 160;
 const OVERSCAN = 5;
 const MOST_FLASHES = 16; // more at once is no news of a cell
 const FLASH_MS = 1200;
@@ -44,9 +47,11 @@ export class Grid {
   /** Rows beside the view that are others now. */
   #later = new Set();
   #printing = false;
+  /** Until rows were painted, only those are made that are seen. */
+  #painted = false;
   // Where the view is, as the browser told it: asking for it while rows are written would make it lay them out in between.
   #top = 0;
-  #view = innerHeight;
+  #view = Math.max(0, innerHeight - ABOVE_PX);
   #wide = innerWidth;
 
   constructor({ rows, openRow, sorted, moved }) {
@@ -68,7 +73,7 @@ export class Grid {
     this.element.addEventListener("mouseover", ({ target }) => target.matches?.(".cell") && attr(target, "title", target.getAttribute("aria-label")));
     new ResizeObserver(() => {
       const taller = this.element.clientHeight > this.#view;
-      this.#view = this.element.clientHeight;
+      if (this.#order.length) this.#view = this.element.clientHeight; // it grows with its rows, which would be laid out twice
       this.#wide = this.element.clientWidth || this.#wide;
       requestAnimationFrame(() => this.#fit()); // it may take a scroll bar away, which is a new size
       for (const { element } of this.#open.values()) this.#widen(element);
@@ -276,7 +281,7 @@ export class Grid {
 
   /** The indices of the first row that can be seen and of the one after the last. */
   #seen() {
-    return this.#printing ? [0, this.#order.length] : [this.#at(this.#top), this.#at(this.#top + this.#view) + 1];
+    return this.#printing ? [0, this.#order.length] : [this.#at(this.#top), this.#at(this.#top + this.#view - HEAD_PX) + 1];
   }
 
   #renderLater() {
@@ -293,7 +298,7 @@ export class Grid {
   render() {
     if (this.#pattern === null) return;
     const [from, to] = this.#seen();
-    const beside = this.#views.size ? OVERSCAN : 0; // at first only those that are seen
+    const beside = this.#painted ? OVERSCAN : 0;
     const first = Math.max(0, from - beside);
     const last = Math.min(this.#order.length, to + beside);
     const wanted = new Set(this.#order.slice(first, last));
@@ -322,7 +327,11 @@ export class Grid {
       }
     }
     place(this.body, elements);
-    if (!beside && this.#views.size) requestAnimationFrame(() => this.#ask()); // the others once these are painted
+    if (this.#painted || !this.#views.size) return;
+    afterPaint(() => {
+      this.#painted = true;
+      this.#ask();
+    });
   }
 
   #make(key) {

@@ -1,7 +1,8 @@
 // The matrix as the page holds it: brief rows by key, brought up to date by what changed since the version that is held.
 
 import { get } from "../api.js";
-import { paced, serially, Store } from "../live.js";
+import { Store } from "../live.js";
+import { paced, serially } from "../loaders.js";
 import { onLastPath, pathsLeft } from "./cells.js";
 import { early } from "./early.js";
 
@@ -9,18 +10,31 @@ const MOST_MARKS = 100;
 /** The first change is read at once; those that follow it closely are read together. */
 const PACE_MS = 300;
 const KINDS = new Set(["multipath.map", "nvme.subsystem"]);
+const NONE = Object.freeze([]);
 
 /** What a cell says: `usable` and `expected` may be null, `last` is what was known before a cell that is not known now. */
-function cellOf([state, usable, expected, reasons = [], last = null, flags = []]) {
+function cellOf({ 0: state, 1: usable, 2: expected, 3: reasons = NONE, 4: last = null, 5: flags = NONE }) {
   return { state, usable, expected, reasons, last, flags };
+}
+
+/** The cells of a row and what they come to. In one pass without lists in between: the first paint waits for tens of thousands. */
+function cellsOf(briefs) {
+  // A map and not an object: a node may be named as something that every object has.
+  const found = { cells: new Map(), lastPath: false, fewest: Infinity, flags: NONE };
+  for (const node in briefs) {
+    const cell = cellOf(briefs[node]);
+    found.cells.set(node, cell);
+    found.lastPath ||= onLastPath(cell);
+    found.fewest = Math.min(found.fewest, pathsLeft(cell));
+    // What was remarkable of a node that is not heard is no more than its cell's last known state.
+    if (cell.last === null && cell.flags.length) found.flags = [...new Set([...found.flags, ...cell.flags])];
+  }
+  return found;
 }
 
 function rowOf(brief) {
   const array = [brief.vendor, brief.product].filter(Boolean).join(" ");
   const storages = [...new Set(brief.storages ?? [])];
-  // A map and not an object: a node may be named as something that every object has.
-  const cells = new Map(Object.entries(brief.cells).map(([node, cell]) => [node, cellOf(cell)]));
-  const all = [...cells.values()];
   return {
     // All that a row says beside its states, to see at once whether any of it is another.
     about: JSON.stringify([brief.alias, array, brief.size_bytes, brief.configured, storages]),
@@ -37,11 +51,7 @@ function rowOf(brief) {
     state: brief.state,
     since: brief.since,
     sinceBefore: brief.since_before === true,
-    cells,
-    lastPath: all.some(onLastPath),
-    fewest: Math.min(...all.map(pathsLeft)),
-    // What was remarkable of a node that is not heard is no more than its cell's last known state.
-    flags: [...new Set(all.filter(({ last }) => last === null).flatMap(({ flags }) => flags))],
+    ...cellsOf(brief.cells),
   };
 }
 

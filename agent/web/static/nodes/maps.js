@@ -7,7 +7,7 @@ import { stateWord } from "../multipath/cells.js";
 import { cellRank } from "../multipath/query.js";
 import { flagsOf, queueingText } from "../multipath/remarks.js";
 import { isKnown, paintPath, pathLine, pathName } from "../multipath/paths.js";
-import { paced, serially } from "../live.js";
+import { paced, serially } from "../loaders.js";
 import { codeText, compareLuns, number, size, t } from "../strings.js";
 
 const LEAST_GAP_MS = 1000;

@@ -15,7 +15,7 @@ import { attr, dialog, h, text } from "../dom.js";
 import { who } from "../history/who.js";
 import { focusIsLost, isShown } from "../focus.js";
 import { keyName } from "../history/keys.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { Matrix } from "../multipath/rows.js";
 import { lunNames } from "../names.js";
 import { number, t } from "../strings.js";

@@ -5,7 +5,7 @@ import { Card } from "../conflicts/card.js";
 import { h, keyed, text } from "../dom.js";
 import { Finder } from "../finder.js";
 import { keyName } from "../history/keys.js";
-import { serially } from "../live.js";
+import { serially } from "../loaders.js";
 import { lunNames } from "../names.js";
 import { t } from "../strings.js";
 

@@ -5,10 +5,10 @@ import { courses, folded } from "../events/fold.js";
 import { Finder } from "../finder.js";
 import { EventLog } from "../events/log.js";
 import { filters, fits, formatQuery, GROUPS, lookOf, nodeOf, objectsOf, parseQuery } from "../events/query.js";
-import { courseWords, wordsOf } from "../events/words.js";
+import { kindName, courseWords, wordsOf } from "../events/words.js";
 import { keyName, short } from "../history/keys.js";
 import { lunNames } from "../names.js";
-import { compare, kindName, number, t, time, tOr } from "../strings.js";
+import { compare, number, t, time, tOr } from "../strings.js";
 
 const PAGE = 100;
 const TYPING_MS = 150;

@@ -7,7 +7,7 @@ import { Entry } from "../history/entry.js";
 import { forHosts, keyName, short, summary } from "../history/keys.js";
 import { Rollout } from "../history/rollout.js";
 import { who } from "../history/who.js";
-import { paced, serially } from "../live.js";
+import { paced, serially } from "../loaders.js";
 import { lunNames } from "../names.js";
 import { compare, t, time } from "../strings.js";
 

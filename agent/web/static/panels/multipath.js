@@ -7,7 +7,6 @@ import { Grid } from "../multipath/grid.js";
 import { countStates, filters, fits, formatQuery, gentleOrder, nameRanks, ordering, parseQuery, STATES } from "../multipath/query.js";
 import { Matrix } from "../multipath/rows.js";
 import { isDown, LAST_PATH, stateWord } from "../multipath/cells.js";
-import { detailModule } from "../panels.js";
 import { compare, number, t, time } from "../strings.js";
 
 const TYPING_MS = 150;
@@ -54,6 +53,7 @@ class Multipath {
     app.conflicts.on("changed", () => this.#conflicts());
     if (app.conflicts.value) this.#conflicts();
     this.#problems();
+    if (this.#matrix.loaded) requestAnimationFrame(() => this.#changed(null)); // the tab, which counts, had it first
     this.#matrix.load();
   }
 
@@ -258,7 +258,7 @@ function detailOf(app, first) {
   const element = h("div");
   let row = first;
   let detail = null;
-  detailModule().then(({ Detail }) => {
+  app.detailModule().then(({ Detail }) => {
     if (row === null) return;
     detail = new Detail(app, row);
     element.append(detail.element);
