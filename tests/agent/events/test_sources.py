@@ -529,5 +529,5 @@ async def test_edits_that_are_told_together_stand_in_their_order(memory_cluster:
     watched, edits = Watched(cluster["n1"]), []
     for number, name in enumerate(("n1", "n2", "n1")):
         edits.append(await write(cluster[name], {KEY: {"comment": str(number)}}))
-        await eventually(lambda: cluster["n1"].engine.replica.fold.clock == cluster["n2"].engine.replica.fold.clock)
+        await eventually("both have it", lambda: cluster["n1"].engine.replica.fold.clock == cluster["n2"].engine.replica.fold.clock)
     assert [event["edit"] for event in watched.of("edit")] == edits
