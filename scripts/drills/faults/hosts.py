@@ -21,16 +21,16 @@ from scripts.drills.rig import Rig
 
 @contextlib.contextmanager
 def _bad_daemon(node: Node, pieces: list[bytes]) -> Iterator[None]:
-    """In the simulated daemon's place, one that answers with a piece every 0.1 s and then hangs."""
+    """In the simulated daemon's place, one that answers each question with a piece every 0.1 s, and no more."""
     over = threading.Event()
 
     class Answering(socketserver.BaseRequestHandler):
         def handle(self) -> None:
             with contextlib.suppress(OSError):
-                for piece in pieces:
-                    over.wait(0.1)
-                    self.request.sendall(piece)
-                over.wait()
+                while self.request.recv(1024) and not over.is_set():
+                    for piece in pieces:
+                        over.wait(0.1)
+                        self.request.sendall(piece)
 
     node.stop("host", signal.SIGKILL)
     node.host_socket.unlink()
