@@ -600,11 +600,11 @@ class Engine:
                 peer.vouched = False
             self._authoring.doubt()
         self._ticked_ms = now_ms
-        accusers = self.mesh.accusers
-        cloned = bool(accusers or self._state.twinned) and self.mesh.cloned
+        cloned = self.mesh.cloned
         if cloned and not self._was_cloned:
             self._state.alarm(CLONED, "another process runs with this node's keys, and the others listen to that one: this one is passive")
         self._was_cloned = cloned
+        accusers = self.mesh.accusers
         if accusers and not self._was_accused:
             self._state.alarm(CLONE, f"{accusers[0]} says that it listens to another process with this node's keys, not to this one")
         self._was_accused = bool(accusers)

@@ -142,7 +142,7 @@ class Mesh:
     @property
     def open(self) -> Iterator[Peer]:
         """The peers that messages pass to and come from."""
-        return (peer for peer in self.peers.values() if peer.up and peer.hello is not None)
+        return (peer for peer in self.peers.values() if peer.open)
 
     @property
     def leans_on_beats(self) -> bool:

@@ -91,7 +91,7 @@ class Intake:
 
     def has_of(self, owner: Actor) -> bool:
         """Whether an edit of this member came and is not committed yet."""
-        return bool(self.in_flight or self._held) and any(signed.edit.owner == owner for signed in (*self.in_flight, *self.edits))
+        return any(s.edit.owner == owner for s in self.in_flight) or any(h.signed.edit.owner == owner for h in self._held.values())
 
     def offer(self, raws: Iterable[bytes], lets: Callable[[SignedEdit], bool] = lambda _: True) -> Offered:
         """Take edits from a peer, of the new ones those that `lets` lets in now."""

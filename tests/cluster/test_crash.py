@@ -56,12 +56,17 @@ class Writers:
                     assert answer.status == 412, answer
 
 
-def test_no_acknowledged_edit_is_lost_and_no_dot_used_twice(tmp_path: Path, nodes_in: Any) -> None:
+def two_members(tmp_path: Path, nodes_in: Any) -> tuple[Node, Node]:
     first, second = nodes_in(tmp_path, 2)
     first.run("init")
     first.start_agent()
     second.run("join", json.loads(first.run("token", "create", "--json").stdout)["token"])
     second.start_agent()
+    return first, second
+
+
+def test_no_acknowledged_edit_is_lost_and_no_dot_used_twice(tmp_path: Path, nodes_in: Any) -> None:
+    first, second = two_members(tmp_path, nodes_in)
     for wwid in (LUN_A, LUN_B):
         first.run("lun", "add", wwid)
     moments = random.Random(5)
@@ -115,11 +120,7 @@ def test_a_database_that_another_program_holds_refuses_writes_until_it_is_free(t
 
 
 def test_an_edit_that_left_before_a_crash_is_fetched_back_without_an_alarm(tmp_path: Path, nodes_in: Any) -> None:
-    first, second = nodes_in(tmp_path, 2)
-    first.run("init")
-    first.start_agent()
-    second.run("join", json.loads(first.run("token", "create", "--json").stdout)["token"])
-    second.start_agent()
+    first, second = two_members(tmp_path, nodes_in)
     first.run("lun", "add", LUN_A)
     path, comments = f"/v1/config/wwids/{LUN_A}", map(str, range(100))
 
