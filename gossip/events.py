@@ -6,6 +6,8 @@ The commit is an effect with a completion event: until `Committed` comes back no
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+import msgspec
+
 from gossip.wire.messages import Message
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.entry import Code
@@ -113,8 +115,7 @@ Event = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Send:
+class Send(msgspec.Struct, frozen=True):
     """Hand the message to each of these peers; tell `SendRefused` for each that does not take it."""
 
     keys: tuple[str, ...]
@@ -144,8 +145,7 @@ class SetEpoch:
     epoch: int
 
 
-@dataclass(frozen=True, slots=True)
-class Publish:
+class Publish(msgspec.Struct, frozen=True):
     """What readers see has changed: configuration keys, nodes whose health content moved, nodes whose standing (liveness, age) moved.
 
     `settled`: this node, which lacked edits that others have, or knew nobody yet, knows of none that it lacks now.

@@ -26,7 +26,7 @@ from gossip.events import (
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello, Ping
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
-from store.health.cells import Cell
+from store.health.cells import Cell, renewed
 from store.health.streams import Cut, cut_down
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
@@ -145,10 +145,13 @@ def _batch(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
 
 
 def _reduced_health(event: LocalSnapshot, health: Health, largest: int) -> tuple[_Health, int]:
-    now = {(cell.kind, cell.id): cell for cell in event.cells}
-    changed = tuple(cell for key, cell in now.items() if (old := health.get(key)) is not cell and not _same(old, cell))
-    gone = tuple(sorted(health.keys() - now.keys()))
-    health.clear()
+    fresh = renewed(tuple(health.values()), event.cells)
+    now = {(cell.kind, cell.id): cell for cell in (event.cells if fresh is None else fresh)}
+    changed = tuple(cell for key, cell in now.items() if not _same(health.get(key), cell))
+    gone: tuple[tuple[str, str], ...] = ()
+    if fresh is None:
+        gone = tuple(sorted(health.keys() - now.keys()))
+        health.clear()
     health.update(now)
     cells = _encoder.encode(changed)
     if len(cells) > largest:

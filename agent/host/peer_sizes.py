@@ -5,7 +5,7 @@ from collections.abc import Collection, Mapping, Sequence
 from apply.config.expected_nodes import ExpectedNodes
 from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.detail import Detail
-from store.health.streams import ABSENT, HealthStream, Held
+from store.health.streams import ABSENT, HealthStream, Held, changed_keys
 
 _Entries = Mapping[tuple[str, str], Held]
 
@@ -55,7 +55,7 @@ class PeerSizes:
         priorities: dict[str, int] = {}
         for name, (_, luns) in self._known.items():
             for wwid, (paths, priority) in luns.items():
-                if wwid in expected and name in expected[wwid].nodes:
+                if paths and wwid in expected and name in expected[wwid].nodes:
                     found.setdefault(wwid, []).append(paths)
                     priorities[wwid] = max(priorities.get(wwid, 0), priority)
         self.priorities = priorities
@@ -65,12 +65,14 @@ class PeerSizes:
         before, known = self._known.get(name, ({}, {}))
         if entries is before:
             return entries, known
-        luns = {}
-        for key, held in entries.items():
+        luns = known
+        for key in changed_keys(before, entries):
             kind, wwid = key
-            if kind == MULTIPATH_MAP and held.cell.state != ABSENT:
-                learned = known.get(wwid, _NOTHING) if before.get(key) is held else _learned(held.cell)
-                if learned[0]:
+            held = entries.get(key)
+            if kind == MULTIPATH_MAP:
+                learned = _learned(held.cell) if held is not None and held.cell.state != ABSENT else _NOTHING
+                if known.get(wwid, _NOTHING) != learned:
+                    luns = dict(known) if luns is known else luns
                     luns[wwid] = learned
         return entries, luns
 

@@ -118,7 +118,7 @@ class Picture(Told):
         self._unread |= change.health
         if change.health:
             streams = self._engine.exchange.streams
-            if self._inferred.look(streams) | self.proxmox.look(streams):
+            if self._inferred.look(streams, change.health) | self.proxmox.look(streams, change.health):
                 self._config = None
         self._version += 1
 

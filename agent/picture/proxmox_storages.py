@@ -1,47 +1,36 @@
 """Proxmox VE's storages as nodes tell of them: who should have each, and the LUNs under it."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
-from apply.cells.storage import ProxmoxFound, ProxmoxStorages
+from agent.picture.told_cell import ToldCell
+from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, ProxmoxUsers
 from store.health.cells import PROXMOX_STORAGES
-from store.health.streams import ABSENT, HealthStream, Held
-
-_KEY = (PROXMOX_STORAGES, "storages")
+from store.health.streams import HealthStream
 
 
 class ProxmoxTold:
     """What each node told last, also one that is not heard any more: a node that is down should have its storages all the same."""
 
     def __init__(self) -> None:
-        self._told: dict[str, tuple[Held, Mapping[str, ProxmoxFound]]] = {}
+        self._told = ToldCell((PROXMOX_STORAGES, "storages"), lambda cell: cell.read(ProxmoxStorages).storages)
         self.users: ProxmoxUsers = {}
 
     @property
     def storages(self) -> Mapping[str, str]:
         """The type of each storage, by its row id."""
-        return {name: found.type for _, told in self._told.values() for name, found in told.items()}
+        return {name: found.type for told in self._told.by_node.values() for name, found in told.items()}
 
     def nodes_of(self, name: str) -> dict[str, Sequence[str]]:
         """The nodes that should have a storage, each with the LUNs on which it has it."""
-        return {node: told[name].luns for node, (_, told) in self._told.items() if name in told}
+        return {node: told[name].luns for node, told in self._told.by_node.items() if name in told}
 
-    def look(self, streams: Mapping[str, HealthStream]) -> bool:
-        """Take what the streams say now; whether it is something else than before. What was read once is not read again."""
-        told = {}
-        for node, stream in streams.items():
-            held = stream.entries.get(_KEY)
-            if held is None or held.cell.state == ABSENT:
-                continue
-            before = self._told.get(node)
-            told[node] = before if before is not None and before[0] is held else (held, held.cell.read(ProxmoxStorages).storages)
-        if told == self._told:
-            return False
-        before_that, self._told = {node: found for node, (_, found) in self._told.items()}, told
-        if before_that == {node: found for node, (_, found) in told.items()}:
+    def look(self, streams: Mapping[str, HealthStream], moved: Iterable[str] | None = None) -> bool:
+        """As `ToldCell.look`."""
+        if not self._told.look(streams, moved):
             return False
         users: dict[str, dict[Consumer, ProxmoxNodes]] = {}
-        for node, (_, found) in told.items():
+        for node, found in self._told.by_node.items():
             for name, storage in found.items():
                 consumer = Consumer(name, storage.type, "")
                 for wwid in storage.luns:

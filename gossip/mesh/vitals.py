@@ -118,6 +118,11 @@ class Vitals:
         if moved:
             self._state.publish(standing=moved)
 
+    def moved(self, name: str, age_ms: int, now_ms: int) -> None:
+        """The node's stream has moved, so long ago. A young word of one whose word counted changes nothing."""
+        if self._standing.get(name) is not Reporter.FRESH or age_ms > STALE_MS:
+            self.touch((name,), now_ms)
+
     # -- evidence -----------------------------------------------------------------------------------------------------
 
     def heard(self, name: str, now_ms: int, age_ms: int = 0, *, direct: bool = False) -> None:
@@ -134,8 +139,7 @@ class Vitals:
             if result is Merge.BEAT:
                 state.clocks.tagged(state.replica.registry.by_name[node].actor, beat.clock_tag)
                 self.liveness.heard(node, now_ms, beat.age_ms)
-                if self._standing.get(node) is not Reporter.FRESH or beat.age_ms > STALE_MS:
-                    self.touch((node,), now_ms)
+                self.moved(node, beat.age_ms, now_ms)
                 if spreads:
                     self._fresh[node] = peer.key
             elif result is Merge.GAP:

@@ -123,10 +123,11 @@ class Pulse:
             health = tuple(replace(part, age_ms=part.age_ms + waited_ms) for part in delta.health)
             delta = replace(delta, health=health, beats={n: replace(b, age_ms=b.age_ms + waited_ms) for n, b in delta.beats.items()})
         self._pull.turns.moving |= bool(delta.health)
-        moved = {part.node for part in delta.health if self._merge(peer, part, delta.push, now_ms)}
+        moved = {part.node: part.age_ms for part in delta.health if self._merge(peer, part, delta.push, now_ms)}
         if moved:
             self._state.publish(health=moved)
-            self._vitals.touch(sorted(moved), now_ms)
+            for node, age_ms in moved.items():
+                self._vitals.moved(node, age_ms, now_ms)
         if delta.beats:
             lacking, forged = self._vitals.beats(peer, delta.beats, now_ms)
             if forged >= limit("forged_beats"):

@@ -8,13 +8,15 @@ itself.
 
 import struct
 from collections.abc import Iterable, Iterator
+from math import isfinite
+from typing import Any
 
 import msgspec
 
 from gossip.wire.messages import SESSION_BYTES, TYPES, Delta, Hello, Message, class_name
 from gossip.wire.transport import Frames
 from store.errors import one_line
-from store.health.streams import came_plain
+from store.health.streams import SHALLOW, is_plain
 from store.limits import limit
 
 MAJOR = 1
@@ -27,7 +29,8 @@ _HEADER = struct.Struct(f">4sBBBI{SESSION_BYTES}s")
 HEADER_BYTES = _HEADER.size
 
 _encoder = msgspec.msgpack.Encoder()
-_decoders = {number: msgspec.msgpack.Decoder(kind) for number, kind in TYPES.items()}
+_decoders: dict[int, msgspec.msgpack.Decoder[Any]] = {number: msgspec.msgpack.Decoder(kind) for number, kind in TYPES.items()}
+_shallow_delta = msgspec.msgpack.Decoder(Delta[SHALLOW])
 
 
 class BadMessage(ValueError):
@@ -68,12 +71,23 @@ def decode(header: bytes, body: bytes) -> Message:
     if length > size_limit(kind):
         raise BadMessage(f"a {class_name(kind)} of {length:,} bytes", oversized=True)
     try:
-        message: Message = _decoders[number].decode(body)
+        message: Message = _delta(body) if kind is Delta else _decoders[number].decode(body)
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
         raise BadMessage(f"a damaged {class_name(kind)}: {one_line(fault)}") from None
-    if isinstance(message, Delta) and not all(map(came_plain, message.health)):
-        raise BadMessage("a DELTA with health that is no plain data")
     return message
+
+
+def _delta(body: bytes) -> Delta:
+    """Cells of the usual depth are found plain while they are read; only others are walked."""
+    try:
+        delta: Delta = _shallow_delta.decode(body)
+        plain = all([isfinite(entry.cell.observed_at) for part in delta.health for entry in part.cells])  # noqa: C419
+    except msgspec.ValidationError:
+        delta = _decoders[Delta.CLASS].decode(body)
+        plain = all(is_plain(entry.cell) for part in delta.health for entry in part.cells)
+    if not plain:
+        raise BadMessage("a DELTA with health that is no plain data")
+    return delta
 
 
 def session_of(header: bytes) -> bytes:

@@ -6,11 +6,12 @@ A new class is declared here, and taken by the part of the engine whose `handler
 docs/protocol.md, `python -m scripts.golden frames` makes its golden frames.
 """
 
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Generic
 
 import msgspec
 from msgspec import Meta
 
+from store.health.cells import Value
 from store.health.streams import TAG_BYTES, HealthDelta
 from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES
@@ -124,7 +125,7 @@ class Digest(Message, frozen=True, omit_defaults=True):
     yours: _Clock = {}
 
 
-class Delta(Message, frozen=True, omit_defaults=True):
+class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
     """Edits (their own bytes, in causal order), health content, and newer beats of content that the receiver already has.
 
     `ahead` is the sender's clock if it has further edits for this receiver, which asks again once these are committed; else empty.
@@ -136,7 +137,7 @@ class Delta(Message, frozen=True, omit_defaults=True):
     ANSWER = "a DIGEST once its edits are committed, if `ahead`"
 
     edits: Annotated[tuple[bytes, ...], Meta(max_length=8192)] = ()
-    health: Annotated[tuple[HealthDelta, ...], Meta(max_length=2048)] = ()
+    health: Annotated[tuple[HealthDelta[Value], ...], Meta(max_length=2048)] = ()
     beats: Annotated[dict[_Name, Beat], Meta(max_length=2048)] = {}
     ahead: _Clock = {}
     push: bool = False

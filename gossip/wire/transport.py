@@ -18,11 +18,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
+import msgspec
+
 Frames = tuple[bytes, bytes]
 
 
-@dataclass(frozen=True, slots=True)
-class MessageReceived:
+class MessageReceived(msgspec.Struct, frozen=True, gc=False):
     """Two frames arrived from the authenticated peer `key` (z85 text of its CURVE public key, 40 characters)."""
 
     key: str

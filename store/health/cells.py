@@ -4,7 +4,9 @@ import hashlib
 import sys
 import zlib
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
+from itertools import compress, count
+from operator import is_not
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 import msgspec
 
@@ -21,6 +23,14 @@ STORAGE = "storage"
 STORAGE_GROUPS = "storage.groups"
 PROXMOX_STORAGES = "storage.proxmox"
 REMEMBERED_PATHS = "paths.remembered"
+
+if TYPE_CHECKING:  # a default needs Python 3.13
+    import typing_extensions
+
+    Value = typing_extensions.TypeVar("Value", default=Any)
+else:
+    Value = TypeVar("Value")
+"""What stands in a cell's detail and measures. Only a decoder names it, to have the values checked while they are read."""
 
 
 class CellView(Protocol):
@@ -55,7 +65,7 @@ class CellView(Protocol):
         ...
 
 
-class Cell(msgspec.Struct, frozen=True, forbid_unknown_fields=False):
+class Cell(msgspec.Struct, Generic[Value], frozen=True, forbid_unknown_fields=False):
     """What a node says of one resource.
 
     `detail` is content: a change of it is a change of the cell. `measures` is volatile (counters, countdowns, sd names): it travels with
@@ -66,8 +76,8 @@ class Cell(msgspec.Struct, frozen=True, forbid_unknown_fields=False):
     id: str
     state: str
     reasons: tuple[Code, ...] = ()
-    detail: dict[str, Any] = {}
-    measures: dict[str, Any] = {}
+    detail: dict[str, Value] = {}
+    measures: dict[str, Value] = {}
     observed_at: float = 0.0
 
     @property
@@ -193,6 +203,22 @@ def packed_as(cell: Cell, body: bytes) -> PackedCell:
 def content_hash(cell: Cell) -> bytes:
     """SHA-256 of what makes the cell (32 bytes); volatile parts are left out, so equal hashes mean nothing to send."""
     return hashlib.sha256(_canonical.encode([cell.kind, cell.id, cell.state, cell.reasons, cell.detail])).digest()
+
+
+def renewed(before: Sequence[Cell], after: Sequence[Cell]) -> list[Cell] | None:
+    """The cells that are other objects than those in their places before; None unless both tell of the same resources, in one order.
+
+    Of a thousand maps a poll finds few changed, and the cells of all others stay the objects that they were.
+    """
+    if len(before) != len(after):
+        return None
+    found = []
+    for place in compress(count(), map(is_not, before, after)):
+        old, new = before[place], after[place]
+        if old.id != new.id or old.kind != new.kind:
+            return None
+        found.append(new)
+    return found
 
 
 def is_repeated(cell: Cell, before: Cell) -> bool:

@@ -17,20 +17,21 @@ The cells of others are held packed: a hundred nodes of five hundred maps are fi
 
 import hashlib
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from bisect import bisect_left, insort
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, IntEnum
 from itertools import compress
 from math import isfinite
 from operator import is_not
 from types import GenericAlias
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, Generic, NamedTuple
 
 import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
 from store.errors import one_line
-from store.health.cells import Cell, CellView, PackedCell, canonical_body, content_hash, is_repeated, packed_as, squeezed
+from store.health.cells import Cell, CellView, PackedCell, Value, canonical_body, content_hash, is_repeated, packed_as, renewed, squeezed
 from store.limits import limit
 
 ABSENT = "absent"
@@ -68,14 +69,14 @@ class Head(msgspec.Struct, frozen=True, array_like=True):
         return (self.epoch, self.beat)
 
 
-class CellEntry(msgspec.Struct, frozen=True, array_like=True):
+class CellEntry(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
     """A cell and the seq at which it last changed."""
 
     seq: _Count
-    cell: Cell
+    cell: Cell[Value]
 
 
-class HealthDelta(msgspec.Struct, frozen=True, array_like=True):
+class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
     """All cells of one stream that changed after `base` (a seq of the same epoch; 0 = the whole map), and the proof of where that leads.
 
     `map_hash` and `size` (bytes) are the whole map's at the head. A delta that is too large for one message travels in `parts`, each with
@@ -89,7 +90,7 @@ class HealthDelta(msgspec.Struct, frozen=True, array_like=True):
     map_hash: Annotated[bytes, Meta(min_length=32, max_length=32)]
     size: _Count
     signature: Annotated[bytes, Meta(max_length=64)]
-    cells: Annotated[tuple[CellEntry, ...], Meta(max_length=2 * 4096 + 16)]
+    cells: Annotated[tuple[CellEntry[Value], ...], Meta(max_length=2 * 4096 + 16)]
     part: _Count = 0
     parts: Annotated[int, Meta(ge=1, le=256)] = 1
 
@@ -127,18 +128,8 @@ def _json_type(depth: int) -> Any:
 
 
 _Finite = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
-_Shallow = msgspec.defstruct("_Shallow", [("observed_at", _Finite), ("detail", _json_type(5)), ("measures", _json_type(5))])
-
-
-def came_plain(delta: HealthDelta) -> bool:
-    """`is_plain` of all cells in a delta that was decoded from msgpack. Those of the usual depth are judged without a step in Python."""
-    for entry in delta.cells:
-        try:
-            msgspec.convert(entry.cell, _Shallow, from_attributes=True)
-        except msgspec.ValidationError:
-            if not is_plain(entry.cell):
-                return False
-    return True
+SHALLOW = _json_type(4)
+"""The `Value` of cells that are plain and of the usual depth."""
 
 
 _LEAVES = frozenset({str, int, bool, type(None)})
@@ -227,9 +218,9 @@ def changed_keys(before: Mapping[tuple[str, str], Held], after: Mapping[tuple[st
     return [key for key, held in after.items() if before.get(key) is not held] + [key for key in before if key not in after]
 
 
-def map_hash(marks: Iterable[Mark | Held]) -> bytes:
-    """The hash of a map (32 bytes): SHA-256 over its entries' hashes, sorted. No sum: a sum can be met by other entries (Wagner 2002)."""
-    return hashlib.sha256(b"".join(sorted([m.digest for m in marks]))).digest()
+def map_hash(digests: Iterable[bytes]) -> bytes:
+    """The hash of a map (32 bytes): SHA-256 over its entries' sorted hashes. No sum: a sum can be met by other entries (Wagner 2002)."""
+    return hashlib.sha256(b"".join(digests)).digest()
 
 
 _Key = tuple[str, str]
@@ -255,8 +246,20 @@ class HealthStream:
     def hold(self, entries: Mapping[_Key, Held]) -> None:
         """Make these the content. The mapping is not changed any more."""
         self.entries = entries
-        self.map_hash = map_hash(entries.values())
+        self._digests = sorted([e.digest for e in entries.values()])
+        self.map_hash = map_hash(self._digests)
         self.size = sum([e.size for e in entries.values()])
+
+    def _marks_with(self, changed: Mapping[_Key, Held]) -> tuple[list[bytes], int]:
+        """The sorted hashes and the size that the map would have with these entries; no other entry is looked at."""
+        digests, size = self._digests.copy(), self.size
+        for key, held in changed.items():
+            if (old := self.entries.get(key)) is not None:
+                del digests[bisect_left(digests, old.digest)]
+                size -= old.size
+            insort(digests, held.digest)
+            size += held.size
+        return digests, size
 
     def age_ms(self, now_ms: int) -> int:
         """How old the newest beat is: what it had lived when it came, plus the time since. Milliseconds."""
@@ -300,19 +303,22 @@ class HealthStream:
             return Merge.FORGED
         if delta.size > limit("stream_bytes"):
             return Merge.OVERSIZED
-        entries = dict(self.entries) if delta.base else {}
+        base = self if delta.base else HealthStream(self.node, self.head)
+        changed: dict[_Key, Held] = {}
         for entry in delta.cells:
             if entry.seq > delta.head.seq:
                 return Merge.MISMATCH
-            old = entries.get((entry.cell.kind, entry.cell.id))
+            key = (entry.cell.kind, entry.cell.id)
+            old = changed.get(key) or base.entries.get(key)
             if old is None or old.seq < entry.seq:
                 held = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
-                entries[held.cell.kind, held.cell.id] = held  # its key is made of the names that are kept once
-        if map_hash(entries.values()) != delta.map_hash or sum([e.size for e in entries.values()]) != delta.size:
+                changed[held.cell.kind, held.cell.id] = held  # its key is made of the names that are kept once
+        digests, size = base._marks_with(changed)
+        if size != delta.size or map_hash(digests) != delta.map_hash:
             return Merge.MISMATCH
-        if len(entries) > limit("stream_cells"):
+        if len(digests) > limit("stream_cells"):
             return Merge.OVERSIZED
-        self.entries, self.map_hash, self.size = entries, delta.map_hash, delta.size
+        self.entries, self._digests, self.map_hash, self.size = {**base.entries, **changed}, digests, delta.map_hash, size
         self.head, self.signature = delta.head, delta.signature
         self._age_ms, self._heard_ms, self.fresh = delta.age_ms, now_ms, delta.age_ms < UNKNOWN_AGE_MS
         return Merge.TAKEN
@@ -369,24 +375,30 @@ class OwnStream:
 
         `fit(cell)` gives what is told in a cell's place. A cell that repeats the one before is not looked into.
         """
-        stream, before = self.stream, self._reported
-        reported = {(cell.kind, cell.id): cell for cell in cells if cell.state != ABSENT}
-        news = {
-            key: fit(cell)
-            for key, cell in reported.items()
-            if (old := before.get(key)) is not cell and (old is None or not is_repeated(cell, old))
-        }
-        reported.update(news)
+        stream, before, snapshot = self.stream, self._reported, tuple(cells)
+        fresh: Sequence[Cell] | None = renewed(tuple(before.values()), snapshot)
+        kept = before
+        if fresh is None or ABSENT in [cell.state for cell in fresh]:
+            fresh, kept = snapshot, {}
+        told = {(cell.kind, cell.id): cell for cell in fresh if cell.state != ABSENT}
+        news = {key: fit(cell) for key, cell in told.items() if (old := before.get(key)) is None or not is_repeated(cell, old)}
+        reported = {**kept, **told, **news}
         seq = stream.head.seq + 1
         for cut in Cut:
-            entries, content = self._map(reported, reported if cut or self.cut else news, cut, seq)
-            if (stream.size if entries is stream.entries else sum([e.size for e in entries.values()])) <= limit("stream_bytes"):
+            changed, content = self._changes(reported, reported if cut or self.cut else news, cut, seq)
+            digests, size = stream._marks_with(changed)
+            entries = {**stream.entries, **changed} if changed else stream.entries
+            if len(entries) > limit("stream_cells"):
+                # All at once: each time that one is forgotten, everybody finds another hash and asks for the whole map.
+                entries = {key: entries[key] for key in content}
+                digests, size = HealthStream(stream.node, stream.head)._marks_with(entries)
+            if size <= limit("stream_bytes"):
                 break
         self.cut, self._reported = cut, reported
-        if entries is stream.entries or seq not in [entry.seq for entry in entries.values()]:
+        if not any(key in entries for key in changed):
             return False
         self._content = content
-        stream.hold(entries)
+        stream.entries, stream._digests, stream.map_hash, stream.size = entries, digests, map_hash(digests), size
         stream._heard_ms = now_ms
         self._seal(Head(stream.head.actor, stream.head.epoch, seq, stream.head.beat + 1, self.clock_tag))
         return True
@@ -404,10 +416,10 @@ class OwnStream:
         self.stream.hold({cell.key: hold_own(CellEntry(1, cell.whole())) for cell in self.stream.cells()})
         self._seal(Head(head.actor, epoch, 1, 1, self.clock_tag))
 
-    def _map(
+    def _changes(
         self, reported: Mapping[_Key, Cell], news: Mapping[_Key, Cell], cut: Cut, seq: int
-    ) -> tuple[Mapping[_Key, Held], dict[_Key, bytes]]:
-        """The entries and their content hashes as they would be at `seq`, if only `news` may differ: the present ones, if none does."""
+    ) -> tuple[dict[_Key, Held], dict[_Key, bytes]]:
+        """The entries that would change at `seq`, if only `news` may differ, and the content hashes of all cells then."""
         held, content = self.stream.entries, self._content.copy()
         changed: dict[_Key, Held] = {}
         for key, whole in news.items():
@@ -419,13 +431,7 @@ class OwnStream:
             for key in [key for key in content if key not in reported]:
                 del content[key]
                 changed[key] = hold_own(CellEntry(seq, Cell(*key, ABSENT)))
-        if not changed:
-            return held, content
-        entries = {**held, **changed}
-        if len(entries) > limit("stream_cells"):
-            # All at once: each time that one is forgotten, everybody finds another hash and asks for the whole map.
-            entries = {key: entries[key] for key in content}
-        return entries, content
+        return changed, content
 
     def _seal(self, head: Head) -> None:
         stream = self.stream

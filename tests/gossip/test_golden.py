@@ -181,7 +181,7 @@ def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> No
     position = Head(bytes.fromhex(head["actor"]), head["epoch"], head["seq"], head["beat"], bytes.fromhex(head["clock_tag"]))
     entries = [CellEntry(entry["seq"], msgspec.convert(entry["cell"], Cell)) for entry in told["entries"]]
     marks = [mark(entry) for entry in entries]
-    assert map_hash(marks).hex() == told["map_hash"]
+    assert map_hash(sorted(each.digest for each in marks)).hex() == told["map_hash"]
     assert sum(each.size for each in marks) == told["size"]
     signature = bytes.fromhex(told["signature"])
     Ed25519PublicKey.from_public_bytes(bytes.fromhex(told["signed_by"])).verify(signature, path.read_bytes())

@@ -12,6 +12,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from gossip.wire import codec
+from gossip.wire.messages import Delta
 from store.health.cells import Cell, PackedCell
 from store.health.streams import (
     ABSENT,
@@ -25,7 +27,6 @@ from store.health.streams import (
     HealthStream,
     Merge,
     OwnStream,
-    came_plain,
     decode_stream,
     encode_stream,
     is_plain,
@@ -540,7 +541,12 @@ ODD = [b"x", math.nan, -math.inf, 1.7976931348623157e308, 2**64 - 1, msgspec.msg
 
 def assert_judged_alike(made: Cell) -> None:
     sent = msgspec.structs.replace(own().stream.delta(None, 0), cells=(CellEntry(1, cell("m0")), CellEntry(1, made)))
-    assert came_plain(msgspec.msgpack.decode(msgspec.msgpack.encode(sent), type=HealthDelta)) is is_plain(made)
+    frames = codec.encode(Delta(health=(sent,)))
+    if is_plain(made):
+        assert codec.decode(*frames) == msgspec.msgpack.decode(frames[1], type=Delta)
+    else:
+        with pytest.raises(codec.BadMessage, match="no plain data"):
+            codec.decode(*frames)
 
 
 @given(ANYTHING, ANYTHING, st.sampled_from([3.0, 0.0, math.nan, math.inf]))
@@ -589,3 +595,20 @@ def test_a_cell_that_repeats_the_one_before_is_not_looked_into() -> None:
     assert source.report([a, c], 3, fit)
     assert shown(holder_of(source)) == {"a": "healthy", "c": "healthy"}
     assert fitted == list("abcbdc")
+
+
+CELLS = [cell(name, state, detail={"x": size * "x"}) for name in "abcd" for state in ("healthy", "failed", "absent") for size in (1, 400)]
+
+
+@given(st.lists(st.one_of(st.lists(st.sampled_from(CELLS), max_size=4), st.tuples(st.integers(0, 3), st.sampled_from(CELLS)))))
+def test_cells_that_stay_in_their_places_are_told_as_copies_are(steps: list[Any]) -> None:
+    kept, copied, cells = own(), own(), []
+    holder = holder_of(kept)
+    for step in steps:
+        cells = step if isinstance(step, list) else [*cells[: step[0]], step[1], *cells[step[0] + 1 :]]
+        copies = [msgspec.structs.replace(each, detail={**each.detail}) for each in cells]
+        assert kept.report(cells, 0) == copied.report(copies, 0)
+        assert shown(kept.stream) == {each.id: each.state for each in cells if each.state != "absent"}
+        holder.merge(kept.stream.delta(holder.head.content, 0), 0, verify)
+        anew = decode_stream(encode_stream(kept.stream), 0)
+        assert len({(each.map_hash, each.size) for each in (kept.stream, copied.stream, holder, anew)}) == 1
