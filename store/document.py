@@ -41,7 +41,10 @@ def config_rank(key: str) -> tuple[int, str]:
 
 def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
     """The keys that come, go or get another value; quick where the others keep their very objects. No value may be None."""
-    others = compress(after, map(is_not, after.values(), map(before.get, after)))
+    if before is after:
+        return set()
+    in_place = list(before) == list(after)  # then no key need be looked up
+    others = compress(after, map(is_not, after.values(), before.values() if in_place else map(before.get, after)))
     found = {key for key in others if before.get(key) != after[key]}
-    none_went = len(before) + sum(key not in before for key in found) == len(after)
+    none_went = in_place or len(before) + sum(key not in before for key in found) == len(after)
     return found if none_went else found | (before.keys() - after.keys())

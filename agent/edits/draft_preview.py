@@ -13,7 +13,7 @@ from agent.edits.hosts_seen import read_version
 from agent.edits.writer import problem_json
 from agent.picture.picture import Picture
 from apply.config.model import Model
-from apply.files.render import allow_list, render, render_diff
+from apply.files.render import render, render_diff
 from apply.options.option import Version
 from store.document import OVERRIDES, Document
 from store.replica.level import rendering
@@ -51,5 +51,5 @@ def _told(before: Model, then: Callable[[], Model], after: Document, groups: Map
                 "skipped": [problem_json(problem) for problem in new.skipped],
             }
         )
-    allowed, wanted = allow_list(before), allow_list(model)
+    allowed, wanted = before.enabled, model.enabled
     return {"nodes": told, "allow_list": {"append": sorted(wanted - allowed), "disable": sorted(allowed - wanted)}}

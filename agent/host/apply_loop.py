@@ -17,7 +17,7 @@ from agent.host.woken import QUIET_SECONDS, woken
 from agent.picture.config_view import ConfigView
 from agent.picture.picture import Picture
 from apply.config.model import build
-from apply.files.render import allow_list, render
+from apply.files.render import render
 from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, awaiting, carry_on, told_clock, told_outcome
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import Version
@@ -272,7 +272,7 @@ class ApplyLoop:
         return Desired(
             digest=config.apply_digest,
             rendered=await asyncio.to_thread(render, model, digest=config.apply_digest, tools_version=version),
-            allow_list=allow_list(model),
+            allow_list=model.enabled,
             may_remove=await self._knowledge.suffices(config, told=told),
             kept=_kept(config),
             empty=model.empty,

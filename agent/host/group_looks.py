@@ -19,7 +19,7 @@ from store.codes.host import PROGRAM_MISSING
 from store.codes.maps import IO_HANGS
 from store.codes.storages import MAP_UNKNOWN
 from store.errors import UnavailableError
-from store.health.cells import Cell, is_repeated
+from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
 from store.health.matrix import CellState
 
 LOOKS_WITH_GROUPS = 6
@@ -45,6 +45,11 @@ class MapsNow:
     readable: frozenset[str] = frozenset()
     read: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
     """Each map's cell with its faults: most are the same at the next poll."""
+
+    def holds_with(self, cells: Iterable[Cell]) -> bool:
+        """Whether these cells, in place of those that were read, change nothing of it."""
+        pairs = ((cell, *self.read[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
+        return all(is_repeated(cell, old) or (cell.state == old.state and faults(cell) == found) for cell, old, found in pairs)
 
     def then(self, maps: Iterable[Cell]) -> "MapsNow":
         """After another poll; a map that is not known now counts as it did."""

@@ -25,7 +25,6 @@ from agent.picture.reach import Reach, Steady, look, reach_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
-from apply.files.render import allow_list
 from apply.health.collect import Context, HealthCollector, acceptance_of
 from apply.health.expected import Acceptance
 from apply.health.maps.view import same_for_health
@@ -40,7 +39,7 @@ from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed
 from store.records import Records
 from store.replica import level
 from store.replica.clocks import parse_dot
@@ -94,6 +93,7 @@ class PollLoop:
         self._storages = storages
         self._runner: Runner | None = None
         self._cells: list[Cell] = []
+        self._polled: Sequence[Cell] = ()
         self._told: tuple[ConfigView, list[Cell]] | None = None
         """What the last poll told, and by which configuration; None during a poll."""
         self._steady = Steady()
@@ -134,8 +134,9 @@ class PollLoop:
             excused = any(cell.state == "pending" and cell.kind == MULTIPATH_MAP for cell in cells)  # maybe by the outcome of before
             if not excused and same_for_health(before.model, config.model) and before.expected == config.expected:
                 self._told = (config, cells)
-                others = [cell for cell in cells if cell.kind != MULTIPATH_APPLY]
-                self._runner.observe([*others, apply_cell(self._state.outcome, time.time())])
+                fares = apply_cell(self._state.outcome, time.time())
+                place = next((place for place in reversed(range(len(cells))) if cells[place].kind == MULTIPATH_APPLY), len(cells))
+                self._runner.observe([*cells[:place], fares, *cells[place + 1 :]])
                 return
         self._state.poll.set()
 
@@ -178,7 +179,7 @@ class PollLoop:
         assert self._runner is not None
         self._told = None
         await self._picture.ready()
-        begun, config = time.perf_counter(), self._picture.config
+        begun, wall, config = time.perf_counter(), time.time(), self._picture.config
         if not self._regained.settled:
             await self._regain()
         try:
@@ -190,9 +191,15 @@ class PollLoop:
         cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
         told = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         told += [self._reach_cell(), *self._offers(), *self._state.more_cells]
-        self._runner.observe(told)
+        self._runner.observe(self._dated(told, wall))
         self._told = (config, told) if config is self._picture.config else None
         self._took = time.perf_counter() - begun
+
+    def _dated(self, cells: list[Cell], wall: float) -> list[Cell]:
+        """A map at rest keeps its cell, and that its time. Where that is told otherwise than at the last poll, it was observed now."""
+        fresh, self._polled = renewed(self._polled, cells), cells
+        old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
+        return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
 
     # -- what was learned ---------------------------------------------------------------------------------------------
 
@@ -278,9 +285,10 @@ class PollLoop:
         """Since when each LUN is allow-listed; what was so at the start has been for long."""
         if config.model is self._allowed_by:
             return
-        allowed, self._allowed_by = allow_list(config.model), config.model
-        now = time.time() if self._state.polled.is_set() else 0.0
-        self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
+        allowed, self._allowed_by = config.model.enabled, config.model
+        if self._allowed_since.keys() != allowed:
+            now = time.time() if self._state.polled.is_set() else 0.0
+            self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
 
     def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
         """This node's, each with its end by this node's clock. One without `since` tells no length, and ends at its wall time."""

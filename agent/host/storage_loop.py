@@ -37,7 +37,7 @@ from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUse, look, with_groups
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError, UnavailableError
-from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, content_hash, not_seen
+from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, content_hash, not_seen, renewed
 from store.limits import limit
 
 OPEN_SECONDS = 10.0
@@ -84,8 +84,10 @@ class StorageLoop:
         self._use = HostUse()
         self._groups = GroupLooks(self.lvm) if self.lvm is not None else None
         self._maps = MapsNow()
-        self._content: object = None
-        """What the maps' cells said at the last poll."""
+        self._polled: Sequence[Cell] = ()
+        self._made: dict[tuple[str, str], Cell] = {}
+        self._made_with: object = None
+        """The cells of the last poll, what was made of them, and with which uses."""
         self._used: dict[str, tuple[object, tuple[str, ...], dict[str, Any]]] = {}
         """By WWID: a detail, uses, and both together, which stays the same object as long as they do."""
         self._uses: dict[str, tuple[str, ...]] = {}
@@ -159,15 +161,16 @@ class StorageLoop:
 
         A map without `used_by` is one of which it is not known whether anything uses it.
         """
-        before, own = self._maps, [cell for cell in maps if cell.kind == MULTIPATH_MAP]
-        content = [(cell.id, cell.state, cell.reasons, cell.detail) for cell in own]
-        if content != self._content:
-            self._maps = before.then(own)
-        self._content = content
+        before, told = self._maps, not self._old(self._looked)
+        fresh = renewed(self._polled, maps) if before.polled and self._made_with == (self._uses, told) else None
+        if fresh is None or not before.holds_with(fresh):
+            self._maps = before.then([cell for cell in maps if cell.kind == MULTIPATH_MAP])
+        made = {cell.key: self._with_uses(cell, told) for cell in (maps if fresh is None else fresh)}
+        self._made = made if fresh is None else self._made | made
+        self._polled, self._made_with = tuple(maps), (self._uses, told)
         if not before.polled or self._maps.readable != before.readable:
             self._state.storages.set()  # LVM waits for this
-        told = not self._old(self._looked)
-        return [*(self._with_uses(cell, told) for cell in maps), *(self._not_looked_at() if self.old else self._cells)]
+        return [*self._made.values(), *(self._not_looked_at() if self.old else self._cells)]
 
     async def run(self) -> None:
         """Look until cancelled."""

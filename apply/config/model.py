@@ -7,6 +7,7 @@ document and the order of its edits alone, and becomes a problem; everything els
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Literal
 
 from apply.config.combinations import check_section
@@ -101,6 +102,11 @@ class Model:
     """The order of the edits may have had a say in it: another order of the same document may give another model."""
     level: int = FIRST
     """The cluster's feature level, by which it is rendered."""
+
+    @cached_property
+    def enabled(self) -> frozenset[str]:
+        """The WWIDs that may become maps: those of the enabled LUNs."""
+        return frozenset([wwid for wwid, lun in self.luns.items() if lun.enabled])
 
     def name_of(self, wwid: str) -> str:
         """A LUN for people: its alias, if it has one, and its WWID."""

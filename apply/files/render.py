@@ -87,11 +87,6 @@ def keeping_overrides(rendered: Rendered, verified: RenderedFile | None) -> Rend
     return rendered.with_overrides(body(verified.content).decode("utf-8", "replace"))
 
 
-def allow_list(model: Model) -> frozenset[str]:
-    """The WWIDs that may become maps: those of the enabled LUNs."""
-    return frozenset([wwid for wwid, lun in model.luns.items() if lun.enabled])
-
-
 def text_of(file: RenderedFile | None) -> str:
     """A file as text; empty if there is none."""
     return file.content.decode("utf-8", "replace") if file else ""

@@ -5,6 +5,7 @@ import contextlib
 import time
 import weakref
 from collections.abc import Callable, Collection, Mapping, Sequence
+from operator import attrgetter
 from typing import Protocol
 
 from msgspec import Struct
@@ -218,7 +219,7 @@ class HealthCollector:
         if self._baselines is None:
             return []  # they could not be read: nothing may be written in their place, and nothing be called healthy
         before = self._baselines
-        if not self._subsystems and not any(map(is_subsystem, before)):
+        if not self._subsystems and not any(map(is_subsystem, before.keys() - view.model.enabled)):
             return []
         after, settings = dict(before), view.model.settings
         for subsystem in self._subsystems:
@@ -253,8 +254,8 @@ class HealthCollector:
 
         The map's size is read before those of its paths: one that is resized meanwhile looks too small, and never too large.
         """
-        exact = self._devices.map_sizes({found.uuid: found.sysfs for found in view.topology.maps}) if view.topology else {}
-        sizes, paths = {**view.sizes, **exact}, {}
+        exact = self._devices.map_sizes(view.topology.devices) if view.topology else {}
+        sizes, paths = {**view.sizes, **exact} if exact else view.sizes, {}
         for wwid in exact:
             devices = view.seen[wwid].hcil if wwid in view.seen else ()
             paths[wwid] = {dev: size for dev in devices if (size := self._devices.path_size(dev))}
@@ -325,7 +326,9 @@ class HealthCollector:
 
 def _of_today(baselines: Mapping[str, Baseline], view: HostView, acceptances: Collection[str]) -> dict[str, Baseline]:
     """What was learned, without what belongs to a former life of a LUN. Nobody configures a subsystem, so all of theirs stays."""
-    configured = {wwid for wwid, lun in view.model.luns.items() if lun.enabled}
+    configured = view.model.enabled
+    if configured.issuperset(baselines) and not any(map(attrgetter("off"), baselines.values())):
+        return dict(baselines)
     return ended(baselines, configured.union(filter(is_subsystem, baselines)), acceptances, view.wall)
 
 

@@ -65,7 +65,7 @@ class Sources(NamedTuple):
 class Observed(Struct, frozen=True):
     """The maps of one poll by WWID, with the memory for the next: path classes, and since when maps are suspended.
 
-    `steady` are the maps that time alone does not change, each with the devices whose tokens count for it.
+    `steady` are the maps that time alone does not change, each with the devices whose tokens count for it. All these are in `devices`.
     """
 
     maps: Mapping[str, MapView]
@@ -73,12 +73,13 @@ class Observed(Struct, frozen=True):
     suspended: Mapping[str, float]
     steady: Mapping[str, Collection[str]]
     sources: Sources
+    devices: frozenset[str] = frozenset()
 
     def outdated(self, now: Sources) -> set[str]:
         """The WWIDs of which this may not hold any more."""
         old = self.sources
         moved = differing(old.tokens, now.tokens)
-        touched = (wwid for wwid, devs in self.steady.items() if not moved.isdisjoint(devs)) if moved else ()
+        touched = (wwid for wwid, devs in self.steady.items() if not moved.isdisjoint(devs)) if not moved.isdisjoint(self.devices) else ()
         restless = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
         pairs = ((old.maps, now.maps), (old.seen, now.seen), (old.known, now.known))
         return {*touched, *restless}.union(*[differing(before, after) for before, after in pairs if before != after])
@@ -108,7 +109,7 @@ def observe_maps(
     maps, memory, steady = dict(before.maps), dict(before.paths), dict(before.steady)
     for wwid in outdated & maps.keys():
         steady.pop(wwid, None)
-        for path in maps.pop(wwid).paths:
+        for path in (maps[wwid] if wwid in sources.maps else maps.pop(wwid)).paths:  # the others keep their places
             memory.pop((wwid, path.id), None)
     since: dict[str, float] = {}
     for wwid, names in _names(sorted(outdated & sources.maps.keys()), paths, sources.known).items():
@@ -120,7 +121,8 @@ def observe_maps(
         maps[wwid] = MapView(found, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
         if wwid not in since and all(each.transient_since is None for each in of_paths.values()):
             steady[wwid] = _devices(found, sources.tokens)
-    return Observed(maps, memory, since, steady, sources)
+    same = all(steady.get(wwid) == before.steady.get(wwid) for wwid in outdated)
+    return Observed(maps, memory, since, steady, sources, before.devices if same else frozenset().union(*steady.values()))
 
 
 def _devices(found: Map, there: Collection[str]) -> tuple[str, ...]:

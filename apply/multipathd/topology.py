@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
+from operator import attrgetter
 from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
@@ -148,7 +149,12 @@ class Topology:
     @cached_property
     def by_wwid(self) -> dict[str, Map]:
         """The maps by WWID."""
-        return {found.uuid: found for found in self.maps}
+        return dict(zip(map(attrgetter("uuid"), self.maps), self.maps, strict=True))
+
+    @cached_property
+    def devices(self) -> dict[str, str]:
+        """Their `dm-N` by WWID."""
+        return dict(map(attrgetter("uuid", "sysfs"), self.maps))
 
 
 QUEUE = "queue_if_no_path"
@@ -396,7 +402,7 @@ class Live:
     @cached_property
     def names(self) -> dict[str, str]:
         """The maps' names by WWID."""
-        return {found.uuid: found.name for found in self.topology.maps}
+        return dict(map(attrgetter("uuid", "name"), self.topology.maps))
 
     @cached_property
     def luns(self) -> Mapping[str, Mapping[str, str]]:

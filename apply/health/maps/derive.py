@@ -4,8 +4,9 @@ A map's cell is unknown whenever the daemon could not be asked or its answer los
 `last`. A map that is expected here and absent from a whole answer is missing. Nothing here reads a clock.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from math import inf
+from operator import attrgetter
 from typing import NamedTuple, TypeVar
 
 from msgspec import Struct
@@ -20,6 +21,7 @@ from apply.health.maps.present import present_cell
 from apply.health.maps.view import HostView
 from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
+from store.document import differing
 from store.health.cells import Cell
 from store.limits import limit
 
@@ -41,17 +43,31 @@ class Told(NamedTuple):
 
 
 class Rest(NamedTuple):
-    """A poll at `wall` changed nothing of a map, and showed `cell`. Nor does a later one with the same `grounds`, until something is due.
+    """How the poll at `wall` left the maps that are there: their `cells`, and the `grounds` of these, each by WWID.
 
-    `waiting` (unix seconds) says since when a path waits to be learned, `changed` (monotonic) when the oldest change was that counts
-    towards flapping; each is infinite if there is none.
+    A map of which that poll changed nothing is at rest, all others are `restless`. Nor does a later poll with the same grounds change it,
+    until something is due. `timed` has those for which something will be: since when (unix seconds) a path waits to be learned, and when
+    (monotonic) the oldest change was that counts towards flapping; each is infinite if there is none.
     """
 
-    grounds: tuple[object, ...]
-    wall: float
-    waiting: float
-    changed: float
-    cell: Cell
+    grounds: Sequence[Mapping[str, object]] = ()
+    wall: float = inf
+    cells: Mapping[str, Cell] = {}
+    restless: frozenset[str] = frozenset()
+    timed: Mapping[str, tuple[float, float]] = {}
+
+    def due(self, view: HostView, grounds: Sequence[Mapping[str, object]], wwids: list[str]) -> list[str]:
+        """Those of these maps that are to be worked out at this poll."""
+        if view.wall < self.wall:
+            return wwids
+        window = view.model.settings.learn_window_seconds
+        due = {
+            wwid for wwid, (waiting, changed) in self.timed.items() if view.wall - waiting >= window or view.now - changed >= FLAP_SECONDS
+        }
+        due.update(self.restless, *map(differing, self.grounds, grounds))
+        if list(self.cells) != wwids:
+            due.update(set(wwids).difference(self.cells))
+        return [*filter(due.__contains__, wwids)] if due else []
 
 
 class Memory(Struct, frozen=True):
@@ -68,12 +84,15 @@ class Memory(Struct, frozen=True):
     told: Mapping[str, Told] = {}
     busy_since: float | None = None
     rules: object = None
-    """What holds for all maps, as it was for `told` and `resting`."""
-    resting: Mapping[str, Rest] = {}
+    """What holds for all maps, as it was for `told` and `rest`."""
+    rest: Rest = Rest()
 
 
 class Derived(Struct, frozen=True):
-    """The cells of one poll, sorted by WWID, with the memory and the baselines to go on with; `truncated` maps were left out."""
+    """The cells of one poll, sorted by WWID, with the memory and the baselines to go on with; `truncated` maps were left out.
+
+    The cell of a map at rest is the very object of the poll before, with the time that it had then.
+    """
 
     cells: list[Cell]
     memory: Memory
@@ -85,11 +104,13 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
     """The cells of this node's maps."""
     if view.topology is None:
         return _nothing_known(view, memory, baselines)
-    known = {wwid: baseline.identities for wwid, baseline in baselines.items()}
+    known = dict(zip(baselines, map(attrgetter("identities"), baselines.values()), strict=True))
     busy_since = _busy_since(view, memory.busy_since)
     seen = observe_maps(view.topology, view.seen, view.facts, memory.paths, memory.suspended, view.now, known, memory.observed)
     present = sorted(seen.maps)[:MAX_MAPS]
-    learned = {wwid: expire(known, view.wall) if known.accepted else known for wwid, known in baselines.items()}
+    learned = dict(baselines)
+    if any(map(attrgetter("accepted"), baselines.values())):
+        learned = {wwid: expire(known, view.wall) for wwid, known in baselines.items()}
     if not view.learning:
         learned = {wwid: rest(known) for wwid, known in learned.items()}
     cells, after = _present(view, seen.maps, present, learned, memory)
@@ -103,7 +124,8 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
         for wwid in sorted(memory.shown.keys() - shown.keys()):
             shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,), view.now)
             cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid]))
-    cells.sort(key=lambda cell: cell.id)
+    if len(cells) > len(present):
+        cells.sort(key=attrgetter("id"))
     after = replace(after, paths=seen.paths, suspended=seen.suspended, shown=shown, observed=seen, busy_since=busy_since)
     return Derived(cells, after, learned, len(seen.maps) - len(present))
 
@@ -114,17 +136,12 @@ def _present(
     """The cells of these maps, and the memory of them alone. What is learned goes into `learned`."""
     rules = (view.model.settings, view.model.storages, view.sessions, view.learning)
     if memory.rules != rules:
-        memory = replace(memory, told={}, resting={})
-    there, wall, window = set(wwids), view.wall, view.model.settings.learn_window_seconds
-    shown, disks = _only(memory.shown, there), _only(memory.disks, there)
-    told, resting = _only(memory.told, there), _only(memory.resting, there)
-    columns: list[Mapping[str, object]] = [maps, learned, shown, disks, *view.by_lun()]
-    cells = []
-    for wwid, grounds in zip(wwids, zip(*(map(column.get, wwids) for column in columns), strict=True), strict=True):
-        old = resting.get(wwid)
-        if old and old.grounds == grounds and old.wall <= wall and wall - old.waiting < window and view.now - old.changed < FLAP_SECONDS:
-            cells.append(replace(old.cell, observed_at=wall))
-            continue
+        memory = replace(memory, told={}, rest=Rest())
+    old, wall = memory.rest, view.wall
+    shown, disks, told = _only(memory.shown, wwids), _only(memory.disks, wwids), _only(memory.told, wwids)
+    grounds: list[Mapping[str, object]] = [maps, learned, shown, disks, *view.by_lun()]
+    cells, timed, restless = _only(old.cells, wwids), _only(old.timed, wwids) if old.timed else {}, set()
+    for wwid in old.due(view, grounds, wwids):
         baseline = before = learned.get(wwid, _NOTHING_LEARNED)
         if view.learning and (lun := view.model.luns.get(wwid)) is not None and lun.enabled:
             baseline = learned[wwid] = _learn(view, maps[wwid], before)
@@ -134,18 +151,23 @@ def _present(
             disks.pop(wwid, None)
         told[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), told.get(wwid))
         shown[wwid] = _held(shown.get(wwid), told[wwid].cell, view.now)
-        cells.append(as_shown(told[wwid].cell, shown[wwid], wall))
+        cells[wwid] = as_shown(told[wwid].cell, shown[wwid], wall)
         same = baseline is before and shown[wwid] is memory.shown.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
-        if same and not baseline.absent:  # whose hours are counted
-            waiting, changed = min(baseline.candidates.values(), default=inf), min(shown[wwid].changes, default=inf)
-            resting[wwid] = Rest(grounds, wall, waiting, changed, cells[-1])
+        if not same or baseline.absent:  # whose hours are counted
+            restless.add(wwid)
+        if baseline.candidates or shown[wwid].changes:
+            timed[wwid] = (min(baseline.candidates.values(), default=inf), min(shown[wwid].changes, default=inf))
         else:
-            resting.pop(wwid, None)
-    return cells, Memory(shown=shown, disks=disks, told=told, rules=rules, resting=resting)
+            timed.pop(wwid, None)
+    cells = _only(cells, wwids)
+    return [*cells.values()], Memory(
+        shown=shown, disks=disks, told=told, rules=rules, rest=Rest(grounds, wall, cells, frozenset(restless), timed)
+    )
 
 
-def _only(values: Mapping[str, _Value], wwids: set[str]) -> dict[str, _Value]:
-    return dict(values) if wwids.issuperset(values) else {wwid: value for wwid, value in values.items() if wwid in wwids}
+def _only(values: Mapping[str, _Value], wwids: list[str]) -> dict[str, _Value]:
+    """A copy with these maps alone, in their order."""
+    return dict(values) if list(values) == wwids else {wwid: values[wwid] for wwid in wwids if wwid in values}
 
 
 def _nothing_known(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) -> Derived:

@@ -15,3 +15,6 @@ def test_from_each_cell_to_each_other() -> None:
         before = MapsNow().then(one)
         assert before.then(other) == replace(before, read={}).then(other)
         assert len(before.then(other).read) == len(other)
+        if one and other:
+            assert before.holds_with(other) or before.then(other).read[other[0].id] != before.read[other[0].id]
+            assert not before.holds_with(other) or before.then(other) == before

@@ -422,3 +422,18 @@ async def test_an_edit_that_means_nothing_for_health_is_told_without_a_poll(
     watched.loop.retell(node.picture.config)
     assert state.poll.is_set() is polls and watched.cell() == before
     assert polls or node.picture.cell("n1", MULTIPATH_APPLY, APPLY_ID).state == "pending"
+
+
+async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_cluster: Any, tmp_path: Path) -> None:
+    cluster = memory_cluster("n1")
+    await configure(cluster)
+    watched = Watched(cluster["n1"], tmp_path)
+    for _ in range(3):
+        before = await watched.poll()
+    for more in ({"used_by": ["pv:vg"]}, {}):
+        watched.loop._storages = lambda cells, more=more: [
+            msgspec.structs.replace(cell, detail=cell.detail | more) if more else cell for cell in cells
+        ]
+        begun = time.time()
+        found = await watched.poll()
+        assert found.detail == before.detail | more and found.observed_at >= begun

@@ -156,6 +156,20 @@ async def test_what_stands_on_a_map_is_in_its_cell(rig: Rig) -> None:
     assert rig.state.poll.is_set() and rig.used_by(B) is None, "of a map that was not looked at nothing is told"
 
 
+async def test_cells_that_stay_the_same_objects_follow_their_uses(rig: Rig) -> None:
+    rig.program("dmsetup", "echo 253 0 0")
+    rig.dm(0, f"mpath-{A}", "pool")
+    cells = [Cell(MULTIPATH_MAP, wwid, "healthy", (), {"flags": []}) for wwid in (A, B)]
+    await rig.until("nothing uses it", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == [])
+    rig.dm(1, "LVM-" + "a" * 64, "vg-lv", 0)
+    await rig.until("something does", lambda: rig.loop.cells(cells)[0].detail.get("used_by") == ["pv:vg"])
+    before = rig.loop.cells(cells)
+    cells[1] = Cell(MULTIPATH_MAP, B, "failed", (), {"flags": ["io-hangs"]})
+    after = rig.loop.cells(cells)
+    assert after[0] is before[0] and after[1] is cells[1]
+    assert rig.loop._maps.hanging and rig.loop._maps.readable == {A}
+
+
 async def test_that_nothing_uses_a_map_is_told_only_if_its_openers_are_known(rig: Rig) -> None:
     rig.program("dmsetup", "echo 253 0 0")
     rig.dm(0, f"mpath-{A}", "pool")

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from apply.config.model import Model, build
 from apply.files.header import body, is_ours
 from apply.files.main_file import read_main_file
-from apply.files.render import MAIN, OVERRIDES, allow_list, render
+from apply.files.render import MAIN, OVERRIDES, render
 from apply.options.option import Scope
 from apply.options.tables import TABLES
 from apply.syntax.reader import parse, read
@@ -137,8 +137,8 @@ def test_a_quote_in_a_value_is_doubled():
 
 
 def test_the_allow_list_is_the_enabled_luns():
-    assert allow_list(build(DOCUMENT, {})) == {A, NVME}
-    assert allow_list(Model()) == frozenset()
+    assert build(DOCUMENT, {}).enabled == {A, NVME}
+    assert Model().enabled == frozenset()
 
 
 def test_names_that_are_kept_stand_beside_the_configured_ones():

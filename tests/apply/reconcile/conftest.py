@@ -8,7 +8,7 @@ import pytest
 
 from apply.config.model import Lun, Model
 from apply.files.places import HostPaths
-from apply.files.render import allow_list, render
+from apply.files.render import render
 from apply.health.outcome import ApplyOutcome
 from apply.multipathd.control import Timing
 from apply.reconcile.attempt import Preview
@@ -73,7 +73,7 @@ class OldHost(SimulatedHost):
         def rendering(kept: Mapping[str, str]):  # type: ignore[no-untyped-def]
             return render(model, digest=digest, tools_version=(0, 9, 4), kept=kept)
 
-        return Desired(digest, rendering({}), allow_list(model), may_remove, empty=model.empty, rendering=rendering)
+        return Desired(digest, rendering({}), model.enabled, may_remove, empty=model.empty, rendering=rendering)
 
     def files(self) -> dict[str, str]:
         """Our files, by name."""

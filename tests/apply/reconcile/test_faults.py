@@ -15,7 +15,7 @@ from apply.files.allow_list import HEADER
 from apply.files.allow_list_file import read
 from apply.files.dropins import DropIns
 from apply.files.places import HostPaths
-from apply.files.render import MAIN, RenderedFile, allow_list, render
+from apply.files.render import MAIN, RenderedFile, render
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.multipathd.client import (
     CommandFailed,
@@ -135,7 +135,7 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
 
 def desired(*luns: Lun, digest: str = "d1") -> Desired:
     model = Model(luns={lun.wwid: lun for lun in luns}, empty=not luns)
-    return Desired(digest, render(model, digest=digest, tools_version=None), allow_list(model), True, empty=model.empty)
+    return Desired(digest, render(model, digest=digest, tools_version=None), model.enabled, True, empty=model.empty)
 
 
 ONE = desired(Lun(A, "a"))

@@ -18,7 +18,7 @@ from apply.files.allow_list import HEADER
 from apply.files.allow_list_file import read
 from apply.files.header import with_body
 from apply.files.places import HostPaths
-from apply.files.render import MAIN, OVERRIDES, Rendered, RenderedFile, allow_list, render
+from apply.files.render import MAIN, OVERRIDES, Rendered, RenderedFile, render
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.multipathd.control import Daemon, Timing
 from apply.reconcile.journal import Remembered
@@ -142,7 +142,7 @@ def desired(
         return render(model, digest=digest, tools_version=(0, 9, 4), kept=kept)
 
     why = dict.fromkeys(blocked, "its configuration is in conflict")
-    return Desired(digest, rendering({}), allow_list(model), may_remove, why, model.empty, rendering=rendering)
+    return Desired(digest, rendering({}), model.enabled, may_remove, why, model.empty, rendering=rendering)
 
 
 FIRST = desired(Lun(A, "a"), Lun(B, "b"), Lun(E), Lun(HAND), digest="d1", polling_interval="5")

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from apply.config.model import Lun, Model
 from apply.files.allow_list import AllowList
-from apply.files.render import MAIN, OVERRIDES, RenderedFile, allow_list, render, render_diff, sha256
+from apply.files.render import MAIN, OVERRIDES, RenderedFile, render, render_diff, sha256
 from apply.reconcile.journal import CommittedFiles, Journal, Owned, Remembered
 from apply.reconcile.plan import (
     Desired,
@@ -33,7 +33,7 @@ def a_model(*luns: Lun, overrides: str = "", **defaults: str) -> Model:
 
 
 def desired(model: Model, digest: str = "d", *, may_remove: bool = True, kept: Mapping[str, str] = {}) -> Desired:
-    return Desired(digest, render(model, digest=digest, tools_version=(0, 9, 4)), allow_list(model), may_remove, kept, model.empty)
+    return Desired(digest, render(model, digest=digest, tools_version=(0, 9, 4)), model.enabled, may_remove, kept, model.empty)
 
 
 def files(model: Model, digest: str = "d") -> dict[str, bytes]:

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import pytest
 
 from apply.config.model import Lun, Model
-from apply.files.render import Rendered, allow_list, render
+from apply.files.render import Rendered, render
 from apply.multipathd.topology import Live, Map, Path, PathGroup, Topology, parse_paths
 from apply.reconcile.plan import Desired
 from apply.reconcile.preflight import hidden_by_overrides, with_names_in_use
@@ -31,7 +31,7 @@ def desired(*luns: Lun) -> Desired:
     def rendering(kept: Mapping[str, str]) -> Rendered:
         return render(model, digest="d", tools_version=None, kept=kept)
 
-    return Desired("d", rendering({}), allow_list(model), True, empty=model.empty, rendering=rendering)
+    return Desired("d", rendering({}), model.enabled, True, empty=model.empty, rendering=rendering)
 
 
 A, B, C = Lun("w1", "a"), Lun("w2", "b"), Lun("w3")

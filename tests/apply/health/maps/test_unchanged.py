@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from apply.config.model import Lun, Storage
 from apply.health.expected import Baseline
-from apply.health.maps.derive import Memory, derive
+from apply.health.maps.derive import Memory, Rest, derive
 from apply.health.maps.view import same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.health.outcome import ApplyOutcome, ApplyState
@@ -82,6 +82,10 @@ POLLS = st.fixed_dictionaries({}, optional={name: st.sampled_from(values) for na
 REST: list[dict[str, Any]] = [{}] * 3
 
 
+def timeless(cells):
+    return [msgspec.structs.replace(each, observed_at=0.0) for each in cells]
+
+
 def compare(polls: list[dict[str, Any]]) -> Memory:
     """What a poll does not name is as it was at the one before."""
     memory, now = Memory(), 0.0
@@ -93,13 +97,13 @@ def compare(polls: list[dict[str, Any]]) -> Memory:
         seen = view(present["maps"], now, **{name: value for name, value in present.items() if name not in ("maps", "seconds", "set_back")})
         seen = msgspec.structs.replace(seen, wall=seen.wall - present["set_back"])
         found = derive(seen, memory, known)
-        anew = derive(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, told={}, resting={}), known)
-        assert found.cells == anew.cells and found.baselines == anew.baselines
+        anew = derive(seen, msgspec.structs.replace(memory, observed=NOT_OBSERVED, told={}, rest=Rest()), known)
+        assert timeless(found.cells) == timeless(anew.cells) and found.baselines == anew.baselines
         memory, known = found.memory, found.baselines
         assert (memory.paths, memory.shown, memory.disks) == (anew.memory.paths, anew.memory.shown, anew.memory.disks)
         if seen.topology is not None:
             assert memory.observed == anew.memory.observed
-            assert {*memory.resting, *memory.told, *memory.disks} == seen.topology.by_wwid.keys()
+            assert {*memory.rest.cells, *memory.rest.timed, *memory.told, *memory.disks} == seen.topology.by_wwid.keys()
     return memory
 
 
@@ -109,7 +113,8 @@ def test_a_poll_with_a_memory_tells_what_one_without_does(polls: list[tuple[dict
 
 
 def test_each_single_change_reaches_a_map_at_rest() -> None:
-    assert W in compare(REST).resting
+    rest = compare(REST).rest
+    assert W in rest.cells and not rest.restless
     pasts: list[list[dict[str, Any]]] = [
         [],
         [{"model": MODELS[2]}],  # paths wait to be learned
@@ -125,9 +130,8 @@ def test_each_single_change_reaches_a_map_at_rest() -> None:
 
 def test_what_did_not_change_is_the_same_object() -> None:
     there = [a_map(fc("sda"), fc("sdb"))]
-    _, second, third = poll(*(view(there, now, model=MODELS[0]) for now in (0.0, 10.0, 20.0)))
-    assert cell(third).detail is cell(second).detail
-    assert cell(third).observed_at == 1e9 + 20.0
+    *_, before, last = poll(*(view(there, now, model=MODELS[0]) for now in (0.0, 10.0, 20.0, 30.0)))
+    assert cell(last) is cell(before)
 
 
 def test_what_apply_finds_of_a_map_that_did_not_change_is_told_at_once() -> None:
@@ -141,7 +145,7 @@ def test_from_each_model_to_each_other() -> None:
     for one, other in itertools.product(MODELS, MODELS):
         before = poll(*(view(MAPS[1], model=one) for _ in range(2)))[-1]
         seen = view(MAPS[1], model=other)
-        anew = derive(seen, msgspec.structs.replace(before.memory, told={}, resting={}), before.baselines).cells
+        anew = derive(seen, msgspec.structs.replace(before.memory, told={}, rest=Rest()), before.baselines).cells
         assert derive(seen, before.memory, before.baselines).cells == anew
         assert anew == before.cells or not same_for_health(one, other)
 

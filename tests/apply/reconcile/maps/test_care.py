@@ -10,7 +10,7 @@ import pytest
 
 from apply.config.model import Lun, Model
 from apply.files.places import HostPaths
-from apply.files.render import allow_list, render
+from apply.files.render import render
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import Timing
@@ -63,7 +63,7 @@ class Host:
         model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
         rendered = render(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
         agent = Reconciler(self.paths, self, self.records, lambda: 1e6, timing=Timing(5.0, 0.3, 0.005), in_use=self)
-        return await agent.converge(Desired(str((luns, defaults)), rendered, allow_list(model), True, empty=model.empty), force=force)
+        return await agent.converge(Desired(str((luns, defaults)), rendered, model.enabled, True, empty=model.empty), force=force)
 
     async def reason(self, wwid: str, name: str = "") -> str:
         """What uses a map."""
