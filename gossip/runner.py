@@ -55,14 +55,14 @@ def boottime_ms() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
 
 
-def _until_tick(wanted_ms: int, wall: float) -> float:
-    """The seconds until the next tick. Unhurried ones fall on the wall clock's half seconds.
+def until_mark(wanted_ms: int, wall: float) -> float:
+    """The seconds to wait for about so long, and no longer: a number of whole ticks ends on one of the wall clock's half seconds.
 
-    Where clocks agree, peers' questions then come while this process is awake anyway; waking with cold caches costs more than answering.
-    Where they do not, nothing else is lost. A timer may end a little early: the mark that it was set for is not waited for again.
+    What is done then shares one waking with the tick, and where clocks agree with peers' messages: waking with cold caches costs more than
+    the work. Where they do not, nothing else is lost. A timer may end a little early: the mark that it was set for is not waited for again.
     """
-    period, early = wanted_ms / 1000, 0.005
-    return period if wanted_ms < TICK_MS else period + early - (wall + early) % period
+    early = 0.005
+    return wanted_ms / 1000 + (0 if wanted_ms % TICK_MS else early - (wall + early) % (TICK_MS / 1000))
 
 
 EPOCH_AGAIN_SECONDS = 1.0
@@ -156,7 +156,7 @@ class Runner:
                 return
             self._timer.cancel()
         self._armed_ms = wanted
-        self._timer = asyncio.get_running_loop().call_later(_until_tick(wanted, time.time()), self._tick)
+        self._timer = asyncio.get_running_loop().call_later(until_mark(wanted, time.time()), self._tick)
 
     def _tick(self) -> None:
         self._timer = None

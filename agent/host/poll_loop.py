@@ -34,9 +34,10 @@ from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.facts import Version
 from apply.multipathd.readings import Readings
-from gossip.engine import Engine
+from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish
-from gossip.runner import Runner, boottime_ms
+from gossip.runner import Runner, boottime_ms, until_mark
+from gossip.sync.pulse import PUSH_GAP_MS
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed
@@ -161,7 +162,7 @@ class PollLoop:
             if self._daemon() != before or self._has_recovered():
                 self._state.apply.set()
             self._state.polled.set()
-            await rested(self._state.poll, self._state.settings.poll_interval_ms / 1000)
+            await rested(self._state.poll, _rest(self._state.settings.poll_interval_ms, time.time()))
 
     def _has_recovered(self) -> bool:
         """Whether a map that apply waits for has all its paths since this poll."""
@@ -301,6 +302,11 @@ class PollLoop:
                     acceptance = msgspec.structs.replace(acceptance, expires=term.expires)
                 found[key.removeprefix(prefix)] = acceptance
         return found
+
+
+def _rest(interval_ms: int, wall: float) -> float:
+    """The seconds until the next steady poll. It falls on a tick, unless what it finds might then have to wait for its turn to be sent."""
+    return until_mark(interval_ms, wall) if interval_ms >= PUSH_GAP_MS + TICK_MS else interval_ms / 1000
 
 
 def _is_whole(cell: Cell) -> bool:

@@ -25,7 +25,7 @@ from gossip.events import (
     Tick,
 )
 from gossip.recording import Image, Options, Recording, load, take_image
-from gossip.runner import Runner, _until_tick, boottime_ms
+from gossip.runner import Runner, boottime_ms, until_mark
 from gossip.stability import clock_hash
 from gossip.state import Identity
 from gossip.wire import codec
@@ -489,6 +489,9 @@ async def test_it_is_known_while_a_rebase_is_under_way(bench: Bench, fails: bool
     assert images == [False, True, True, False]
 
 
-@pytest.mark.parametrize(("wanted", "wall", "seconds"), [(500, 7.002, 0.498), (500, 7.499, 0.501), (500, 7.9, 0.1), (100, 7.45, 0.1)])
-def test_unhurried_ticks_fall_on_half_seconds(wanted: int, wall: float, seconds: float) -> None:
-    assert _until_tick(wanted, wall) == pytest.approx(seconds)
+@pytest.mark.parametrize(
+    ("wanted", "wall", "seconds"),
+    [(500, 7.002, 0.498), (500, 7.499, 0.501), (500, 7.9, 0.1), (100, 7.45, 0.1), (10_000, 7.3, 9.7), (1_200, 7.3, 1.2)],
+)
+def test_whole_ticks_end_on_half_seconds(wanted: int, wall: float, seconds: float) -> None:
+    assert until_mark(wanted, wall) == pytest.approx(seconds)

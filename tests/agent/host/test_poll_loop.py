@@ -437,3 +437,8 @@ async def test_a_map_at_rest_that_is_told_otherwise_was_observed_now(memory_clus
         begun = time.time()
         found = await watched.poll()
         assert found.detail == before.detail | more and found.observed_at >= begun
+
+
+@pytest.mark.parametrize(("interval", "seconds"), [(10_000, 9.7), (1_000, 0.7), (500, 0.5), (1_250, 1.25)])
+def test_a_steady_poll_falls_on_a_tick_and_is_never_late(interval: int, seconds: float) -> None:
+    assert poll_loop._rest(interval, 7.3) == pytest.approx(seconds)
