@@ -61,7 +61,8 @@ from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.database.file import DatabaseRecords
 from store.errors import PathmeshError
-from store.health.streams import HealthStream, decode_stream
+from store.health.rows import SINCE, decode_stream
+from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.members import MEMBER_PREFIX
 
@@ -292,9 +293,9 @@ def _first(faults: BaseExceptionGroup[PathmeshError]) -> PathmeshError:
 def _streams(rows: dict[str, bytes]) -> dict[str, HealthStream]:
     """The health of other nodes as it was when this one stopped; what cannot be read is asked for again."""
     streams = {}
-    for node, blob in rows.items():
+    for node in [name for name in rows if not name.endswith(SINCE)]:
         try:
-            streams[node] = decode_stream(blob, boottime_ms())
+            streams[node] = decode_stream(rows[node], boottime_ms(), rows.get(node + SINCE))
         except ValueError as fault:
             log.warning("health row dropped", node=node, why=str(fault))
     return streams

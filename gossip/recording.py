@@ -27,7 +27,8 @@ from gossip.state import Identity
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import MessageReceived, PeerUp
-from store.health.streams import HealthStream, decode_stream, encode_stream
+from store.health.rows import decode_stream, encode_stream
+from store.health.streams import HealthStream
 from store.limits import limit
 from store.replica.base import Base, decode_base, encode_base
 from store.replica.edits import Verify, decode_edit

@@ -15,7 +15,8 @@ from scripts.benchmarks.rig import PATIENCE_SECONDS, CpuMeter, Entry, Traces, sa
 from scripts.benchmarks.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from store.database.file import FILE_NAME
-from store.health.streams import HealthStream, decode_stream
+from store.health.rows import decode_stream
+from store.health.streams import HealthStream
 
 NODES = 10
 LUNS = tuple(f"3600140500000000c00000000000000{number:02x}" for number in range(3))

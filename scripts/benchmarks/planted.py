@@ -11,7 +11,8 @@ from gossip.runner import boottime_ms
 from scripts.cluster.nodes import Node
 from scripts.cluster.planting import planting
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.streams import OwnStream, encode_stream
+from store.health.rows import encode_stream
+from store.health.streams import OwnStream
 from store.replica.members import Role
 
 

@@ -7,11 +7,12 @@
     python -m scripts.golden trust [DIRECTORY]
     python -m scripts.golden backups [DIRECTORY]
     python -m scripts.golden alerts [DIRECTORY]
+    python -m scripts.golden health [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
-feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert.
+feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert, the eighth of another node's health.
 """
 
 import asyncio
@@ -26,6 +27,7 @@ from scripts.golden.backups import backup_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
+from scripts.golden.health_rows import health_row_files
 from scripts.golden.notes import note_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.trust import trust_files
@@ -95,6 +97,8 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {CELLS: cell_files})
         case ["alerts"] | ["alerts", _]:
             files(directory, {"alerts-1": alert_files})
+        case ["health"] | ["health", _]:
+            files(directory, {"health-rows-1": health_row_files})
         case ["notes"] | ["notes", _]:
             files(directory, {NOTES: note_files})
         case ["trust"] | ["trust", _]:
@@ -102,7 +106,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["backups"] | ["backups", _]:
             files(directory, {"backups-1": backup_files})
         case _:
-            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts [DIRECTORY]")
+            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health [DIRECTORY]")
     sum_up(directory)
 
 

@@ -6,7 +6,8 @@ from agent.disk.birth import Birth, encode_birth
 from scripts.golden.parts import CLUSTER, Writer, actor, key, member
 from store.database.file import Database, DatabaseRecords
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.streams import OwnStream, encode_stream
+from store.health.rows import encode_stream
+from store.health.streams import OwnStream
 from store.replica.authors import CLUSTER_KEY
 from store.replica.base import encode_base
 from store.replica.edits import LATE, RESOLVE

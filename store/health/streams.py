@@ -18,7 +18,7 @@ The cells of others are held packed: a hundred nodes of five hundred maps are fi
 import hashlib
 import sys
 from bisect import bisect_left, insort
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, IntEnum
 from itertools import compress
 from math import isfinite
@@ -30,15 +30,13 @@ import msgspec
 from msgspec import Meta
 
 from store.codes.maps import TRUNCATED
-from store.errors import one_line
-from store.health.cells import Cell, CellView, PackedCell, Value, canonical_body, content_hash, is_repeated, packed_as, renewed, squeezed
+from store.health.cells import Cell, CellView, Value, canonical_body, content_hash, is_repeated, packed_as, renewed, squeezed
 from store.limits import limit
 
 ABSENT = "absent"
 UNKNOWN_AGE_MS = 2**40
 """The age of a beat that came from the disk: nobody knows how long it lay there. It adds up with real time and is always stale."""
 DETAIL_DEPTH = 12
-CELLS_A_TURN = 64
 SMALL_STREAM_BYTES = 16 * 1024
 """Cells of a map up to this size are held without compression, which would save little and is paid for at every change and reading."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
@@ -437,49 +435,3 @@ class OwnStream:
         stream = self.stream
         stream.head = head
         stream.signature = self._sign(head_body(stream.node, head, stream.map_hash, stream.size))
-
-
-class StreamRow(msgspec.Struct, frozen=True):
-    """A stream as it is kept on disk."""
-
-    node: str
-    head: Head
-    map_hash: bytes
-    signature: bytes
-    entries: tuple[CellEntry, ...]
-
-
-_row_encoder = msgspec.msgpack.Encoder()
-_row_decoder = msgspec.msgpack.Decoder(StreamRow)
-
-
-def encode_stream(stream: HealthStream) -> bytes:
-    """The blob row of a stream."""
-    return b"".join(encode_stream_in_turns(stream))
-
-
-def encode_stream_in_turns(stream: HealthStream) -> Iterator[bytes]:
-    """The same of the stream as it is at the first step, after empty steps between which something else may run."""
-    beginning, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
-    for held in tuple(stream.entries.values()):
-        entries.append(CellEntry(held.seq, held.cell.encodable()) if isinstance(held.cell, PackedCell) else held.entry())
-        if len(entries) % CELLS_A_TURN == 0:
-            yield b""
-    yield _row_encoder.encode(StreamRow(*beginning, tuple(entries)))
-
-
-def decode_stream(blob: bytes, now_ms: int) -> HealthStream:
-    """A stream from its blob row, not fresh: its cells read unknown until the node is heard again. ValueError if the blob is damaged."""
-    try:
-        row = _row_decoder.decode(blob)
-    except msgspec.MsgspecError as fault:
-        raise ValueError(f"a damaged health row: {one_line(fault)}") from None
-    stream = HealthStream(row.node, row.head, UNKNOWN_AGE_MS, now_ms)
-    compressed = len(blob) > 4 * SMALL_STREAM_BYTES or sum(mark(entry).size for entry in row.entries) > SMALL_STREAM_BYTES
-    entries = (hold_foreign(entry, compressed=compressed) for entry in row.entries)
-    stream.hold({held.cell.key: held for held in entries})
-    stream.signature = row.signature
-    stream.fresh = False
-    if stream.map_hash != row.map_hash:
-        raise ValueError("a damaged health row: the hash does not fit")
-    return stream

@@ -57,7 +57,8 @@ from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.document import Options
 from store.health.cells import Cell
 from store.health.matrix import Reporter
-from store.health.streams import OwnStream, decode_stream, encode_stream
+from store.health.rows import decode_stream, encode_stream
+from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
 from store.replica.base import decode_base
 from store.replica.clocks import Dot

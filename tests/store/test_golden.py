@@ -18,7 +18,7 @@ from scripts.golden import databases, parts
 from scripts.golden.__main__ import main
 from store.database.file import FILE_NAME, Database, DatabaseRecords, Loaded
 from store.database.schema import REVISION
-from store.health.streams import decode_stream
+from store.health.rows import decode_stream
 from store.replica.base import Base, decode_base, encode_base
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
@@ -149,3 +149,9 @@ def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.Capture
     main(["database", str(tmp_path)])
     assert not list(tmp_path.glob("*/*"))
     assert capsys.readouterr().out.count("left as it is") == 1
+
+
+def test_the_two_rows_of_a_node_s_health() -> None:
+    whole, since = ((DIRECTORY / "health-rows-1" / name).read_bytes() for name in ("whole.row", "since.row"))
+    assert [cell.state for cell in decode_stream(whole, 0).cells()] == ["healthy", "healthy"]
+    assert [(cell.state, cell.detail) for cell in decode_stream(whole, 0, since).cells()] == [("healthy", {}), ("failed", {"alias": "b"})]

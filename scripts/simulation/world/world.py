@@ -21,7 +21,7 @@ from scripts.simulation.world.storage import HEALTH_ROWS_MS
 from scripts.simulation.world.trace import Trace
 from store.document import Options
 from store.health.cells import Cell
-from store.health.streams import decode_stream
+from store.health.rows import decode_stream
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE
 from store.replica.members import Member, Role

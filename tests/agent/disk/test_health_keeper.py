@@ -5,13 +5,17 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
 
+from agent import main
 from agent.disk import health_keeper
 from agent.disk.health_keeper import HealthKeeper
 from gossip.events import Publish
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.streams import decode_stream
+from store.health.rows import SINCE, decode_stream
+from store.health.streams import OwnStream
 
 pytestmark = pytest.mark.anyio
 A = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -22,13 +26,15 @@ class Disk:
 
     def __init__(self) -> None:
         self.writes: list[tuple[dict[str, bytes], set[str]]] = []
+        self.rows: dict[str, bytes] = {}
         self.broken = False
 
     async def save_streams(self, rows: dict[str, bytes], gone: Any, saved_at: float) -> None:
         if self.broken:
             raise UnavailableError("the disk is full", code="disk-full")
         assert saved_at > 0
-        self.writes.append((rows, set(gone)))
+        self.writes.append((rows, {name for name in gone if not name.endswith(SINCE)}))
+        self.rows = {name: row for name, row in (self.rows | rows).items() if name not in gone}
 
 
 @pytest.fixture
@@ -127,7 +133,7 @@ async def test_health_that_keeps_changing_is_written_ever_less_often(memory_clus
 
 @pytest.mark.parametrize(("size", "seconds"), [(100, 1), (200_000, 3), (2_000_000, 16)])
 async def test_the_rest_is_longer_after_a_large_row(monkeypatch: pytest.MonkeyPatch, size: int, seconds: int) -> None:
-    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": [bytes(size)]}))
+    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": SimpleNamespace(size=0)}))
     keeper = HealthKeeper(Disk(), engine)  # type: ignore[arg-type]
 
     async def rest(length: float) -> None:
@@ -136,7 +142,58 @@ async def test_the_rest_is_longer_after_a_large_row(monkeypatch: pytest.MonkeyPa
             raise asyncio.CancelledError
 
     monkeypatch.setattr(health_keeper, "asyncio", SimpleNamespace(sleep=rest))
-    monkeypatch.setattr(health_keeper, "encode_stream_in_turns", iter)
+    monkeypatch.setattr(health_keeper, "encode_stream_in_turns", lambda *_: [bytes(size)])
     keeper.news(Publish(health=frozenset({"n2"})))
     with pytest.raises(asyncio.CancelledError):
         await keeper.run()
+
+
+def large(states: dict[int, str]) -> list[Cell]:
+    return [Cell(MULTIPATH_MAP, str(number), states.get(number, "healthy"), (), {"x": 1000 * "x"}) for number in range(40)]
+
+
+def keeper_of(source: OwnStream, disk: Disk) -> HealthKeeper:
+    engine = SimpleNamespace(identity=SimpleNamespace(name="n1"), exchange=SimpleNamespace(streams={"n2": source.stream}))
+    return HealthKeeper(disk, engine)  # type: ignore[arg-type]
+
+
+async def written(keeper: HealthKeeper) -> int:
+    keeper.news(Publish(health=frozenset({"n2"})))
+    return await keeper._write()
+
+
+async def test_one_changed_cell_of_a_large_stream_is_written_alone() -> None:
+    source, disk = OwnStream("n2", bytes(16), 1, lambda _: b"s", 0), Disk()
+    keeper = keeper_of(source, disk)
+    source.report(large({}), 0)
+    assert await written(keeper) > 40_000
+    first = source.stream.head
+    source.report(large({7: "failed"}), 0)
+    assert await written(keeper) < 2_000
+    assert main._streams(disk.rows)["n2"].head == source.stream.head
+    assert decode_stream(disk.rows["n2"], 0).head == first, "what an older version reads"
+    for damaged in (b"", disk.rows["n2" + SINCE].replace(b"failed", b"fooled")):
+        assert decode_stream(disk.rows["n2"], 0, damaged).head == first
+
+
+STEPS = st.dictionaries(st.integers(0, 9), st.sampled_from(["failed", "absent"])) | st.sampled_from(["epoch", "restart", "broken"])
+
+
+@given(st.lists(STEPS, max_size=8))
+@example([{1: "failed"}, "broken", dict.fromkeys(range(9), "failed"), "broken", {}])
+def test_the_rows_hold_what_was_last_written(steps: list[Any]) -> None:
+    source, disk = OwnStream("n2", bytes(16), 1, lambda _: b"s", 0), Disk()
+    keeper = keeper_of(source, disk)
+    for step in [{}, *steps]:
+        if step == "epoch":
+            source.begin(source.stream.head.epoch + 1, 0)
+        elif step == "restart":
+            keeper = keeper_of(source, disk)
+        elif step == "broken":
+            disk.broken = not disk.broken
+        else:
+            source.report(large(step), 0)
+        asyncio.run(written(keeper))
+        if not disk.broken:
+            expected = (source.stream.head, source.stream.map_hash)
+        assert {node: (stream.head, stream.map_hash) for node, stream in main._streams(disk.rows).items()} == {"n2": expected}
