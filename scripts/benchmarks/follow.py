@@ -30,20 +30,21 @@ def measure(quick: bool) -> list[Row]:
             allow(writer, LUNS)
             daemon = Daemon(MultipathdClient(str(other.host_socket), other.program, PATIENCE_SECONDS), Timing())
             for name, option in EDITS.items():
-                rounds = [(_edit(writer, other, option, number), asyncio.run(_read_back(daemon))) for number in range(4 if quick else 8)][
-                    1:
-                ]
-                note = f"beside {median(read for _, read in rounds):.0f} ms for one read-back of its host"
-                beside = tuple(whole - read for whole, read in rounds)
+                _, *rounds = [(*_edit(writer, other, option, n), asyncio.run(_read_back(daemon))) for n in range(4 if quick else 10)]
+                whole, idle, read = map(median, zip(*rounds, strict=True))
+                note = (
+                    f"{whole:.0f} ms in all: {read:.0f} are one read-back of its host, and {idle:.0f} it takes in that time without an edit"
+                )
+                beside = tuple(whole - idle - read for whole, idle, read in rounds)
                 rows.append(Row(f"follow: CPU for {name} among {LUNS:,}", "ms", beside, Target(Judged.MEDIAN, 50), note=note))
     return rows
 
 
-def _edit(writer: Node, other: Node, option: str, number: int) -> float:
-    """The milliseconds of CPU that the other node takes for one edit. It is asked nothing meanwhile."""
+def _edit(writer: Node, other: Node, option: str, number: int) -> tuple[float, float]:
+    """The milliseconds of CPU that the other node takes with one edit, and in as much time without one. It is asked nothing meanwhile."""
     edit = {"changes": [{"key": f"wwid/{wwid(number * 97)}", "set": {option: str(10 + number)}}]}
     digest, before = writer.ask("GET", "/v1/config").digest, writer.get("/v1/apply")["apply"]["applied"]
-    began = _at_rest(other)
+    began, start = _at_rest(other), time.monotonic()
     answer = writer.ask("POST", "/v1/config/edits", edit, if_match=digest)
     if answer.status != 200:
         raise AssertionError(f"the edit was refused: {answer.status} {answer.body[:300]!r}")
@@ -52,7 +53,10 @@ def _edit(writer: Node, other: Node, option: str, number: int) -> float:
         return all(node["apply"]["state"] == "in-sync" and node["apply"]["applied"] != before for node in writer.get("/v1/nodes")["nodes"])
 
     wait_for("both hosts have the edit", applied, PATIENCE_SECONDS, every=0.25)
-    return _at_rest(other) - began
+    whole, seconds = _at_rest(other) - began, time.monotonic() - start - REST_SECONDS
+    began = _cpu_ms(other)
+    time.sleep(seconds)
+    return whole, _cpu_ms(other) - began
 
 
 async def _read_back(daemon: Daemon) -> float:
