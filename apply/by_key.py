@@ -1,12 +1,14 @@
-"""What each value of a mapping leads to, worked out only where the value is another one than last time. Pure."""
+"""What follows from large mappings, worked out only where they are not what they were last time. Pure."""
 
 from collections.abc import Callable, Mapping
-from typing import Generic, TypeVar
+from functools import wraps
+from typing import Generic, TypeVar, TypeVarTuple
 
 from store.document import differing
 
 Value = TypeVar("Value")
 Result = TypeVar("Result")
+Arguments = TypeVarTuple("Arguments")
 
 
 class ByKey(Generic[Value, Result]):
@@ -17,11 +19,28 @@ class ByKey(Generic[Value, Result]):
         self._last: tuple[Mapping[str, Value], Mapping[str, Result]] = ({}, {})
 
     def __call__(self, values: Mapping[str, Value]) -> Mapping[str, Result]:
-        """The results by key, in no order of meaning; any thread may ask."""
+        """The results by key, in no order of meaning; the same object for as long as they are the same. Any thread may ask."""
         before, results = self._last
         if changed := differing(before, values):
-            results = {**results, **{key: self._work(values[key]) for key in changed if key in values}}
-            for key in changed.difference(values):
-                del results[key]
+            found = {key: self._work(values[key]) for key in changed if key in values}
+            if len(found) < len(changed) or not found.items() <= results.items():
+                results = {**results, **found}
+                for key in changed.difference(found):
+                    del results[key]
             self._last = (dict(values), results)
         return results
+
+
+def once_for_the_same(work: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
+    """Holds the last call alone, for arguments that cannot be hashed. Neither they nor the result are ever changed. Any thread may ask."""
+    last: tuple[object, Result] | None = None
+
+    @wraps(work)
+    def remembered(*arguments: *Arguments) -> Result:
+        nonlocal last
+        known = last
+        result = known[1] if known is not None and known[0] == arguments else work(*arguments)
+        last = (arguments, result)
+        return result
+
+    return remembered

@@ -4,8 +4,8 @@ A document maps a key (`defaults`, `wwid/<WWID>`, `storage/<id>`, `overrides`) t
 values are text as users write them; a storage's type is its option `type`; the overrides' text is the option `text`.
 """
 
-from collections.abc import Iterable, Mapping
-from itertools import compress
+from collections.abc import Container, Iterable, Mapping
+from itertools import compress, filterfalse
 from operator import is_not
 
 Options = Mapping[str, str]
@@ -48,3 +48,8 @@ def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[
     found = {key for key in others if before.get(key) != after[key]}
     none_went = in_place or len(before) + sum(key not in before for key in found) == len(after)
     return found if none_went else found | (before.keys() - after.keys())
+
+
+def beyond(keys: Iterable[str], others: Container[str]) -> set[str]:
+    """Those of `keys` that are not among `others`; unlike `keys - others` it makes no set of them all first."""
+    return {*filterfalse(others.__contains__, keys)}

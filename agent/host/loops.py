@@ -83,6 +83,7 @@ class Host:
             client,
             HeldRecords(records),
             readings=readings,
+            conversation=partial(client.conversation, patient=True),
             in_use=in_use,
             attached=devices.attached_wwids,
             udev=Udev(programs) if multipath.udev == "auto" else NoUdev(),

@@ -132,7 +132,7 @@ class PollLoop:
         """Tell how apply fares now, which has not touched the host: without a poll, if `config` changes nothing for any map's health."""
         if self._told is not None and self._runner is not None and self._state.outcome is not None:
             before, cells = self._told
-            excused = any(cell.state == "pending" and cell.kind == MULTIPATH_MAP for cell in cells)  # maybe by the outcome of before
+            excused = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # maybe by the outcome of before
             if not excused and same_for_health(before.model, config.model) and before.expected == config.expected:
                 self._told = (config, cells)
                 fares = apply_cell(self._state.outcome, time.time())

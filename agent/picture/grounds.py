@@ -1,20 +1,22 @@
 """What the rows of the matrix are made from, and which rows it touches when some of that has changed."""
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import TypeVar
 
 from agent.picture.config_view import ConfigView
 from agent.picture.proxmox_storages import ProxmoxTold
 from agent.picture.row_versions import Key
 from agent.picture.told import Told
+from apply.by_key import ByKey
 from apply.cells.multipath_apply import ApplyDetail
 from apply.config.expected_nodes import ExpectedNodes, nodes_of
+from apply.config.model import Lun
+from store.document import differing
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import Expectation
 from store.health.streams import Held, changed_keys
 
 _APPLY = (MULTIPATH_APPLY, "config")
-_Value = TypeVar("_Value")
+_shown: ByKey[Lun, tuple[str | None, bool]] = ByKey(lambda lun: (lun.alias, lun.enabled))
 
 
 class Grounds:
@@ -25,7 +27,7 @@ class Grounds:
         self._proxmox = proxmox
         self._entries: dict[str, Mapping[Key, Held]] = {}
         self._applied: dict[str, str | None] = {}
-        self._luns: dict[str, tuple[str | None, bool, ExpectedNodes]] = {}
+        self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
         """All that a row shows of the configuration, in any of its forms."""
         self.expectations: dict[str, dict[str, Expectation]] = {MULTIPATH_MAP: {}, MULTIPATH_APPLY: {}, STORAGE: {}}
         self.unsettled: frozenset[str] = frozenset()
@@ -45,8 +47,8 @@ class Grounds:
     def take_luns(self, config: ConfigView) -> list[Key]:
         """The LUNs of which the configuration says something else."""
         expected, maps = config.expected, self.expectations[MULTIPATH_MAP]
-        before, self._luns = self._luns, {wwid: (lun.alias, lun.enabled, expected[wwid]) for wwid, lun in config.model.luns.items()}
-        changed = _differing(MULTIPATH_MAP, before, self._luns)
+        (luns, expecting), self._luns = self._luns, (_shown(config.model.luns), expected)
+        changed = [(MULTIPATH_MAP, wwid) for wwid in differing(luns, self._luns[0]) | differing(expecting, expected)]
         for _, wwid in changed:
             if (lun := config.model.luns.get(wwid)) is not None and lun.enabled:
                 found = expected[wwid]
@@ -58,7 +60,7 @@ class Grounds:
     def take_others(self, config: ConfigView) -> list[Key]:
         """The rows of other kinds that are expected elsewhere."""
         now = {MULTIPATH_APPLY: {"config": Expectation(config.members, wanted=True)}, STORAGE: self._storages(config)}
-        changed = [key for kind, found in now.items() for key in _differing(kind, self.expectations[kind], found)]
+        changed = [(kind, name) for kind, found in now.items() for name in differing(self.expectations[kind], found)]
         self.expectations.update(now)
         return changed
 
@@ -80,8 +82,3 @@ class Grounds:
         for name in self._proxmox.storages:
             found[name] = Expectation(config.members.intersection(self._proxmox.nodes_of(name)), wanted=True)
         return found
-
-
-def _differing(kind: str, before: Mapping[str, _Value], now: Mapping[str, _Value]) -> list[Key]:
-    changed = [name for name, value in now.items() if before.get(name) != value]
-    return [(kind, name) for name in (*changed, *(before.keys() - now.keys()))]

@@ -8,7 +8,6 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -157,10 +156,13 @@ class Picture(Told):
                 config = self.config
                 if len(config.document) <= AT_ONCE or config.document is self._prepared:
                     return
-                for work in (partial(self.models, config.document, config.order), partial(self.texts, config.document)):
-                    with suppress(UsageError):  # no text can carry it: whoever needs one is told
-                        await asyncio.to_thread(work)
+                await asyncio.to_thread(self._prepare, config)
                 self._prepared = config.document
+
+    def _prepare(self, config: ConfigView) -> None:
+        self.models(config.document, config.order)
+        with suppress(UsageError):  # no text can carry it: whoever needs one is told
+            self.texts(config.document)
 
     def maintenance(self) -> Mapping[str, Maintenance]:
         """The nodes that are in maintenance now: they are shown as ever, and count nowhere."""

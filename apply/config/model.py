@@ -8,6 +8,7 @@ document and the order of its edits alone, and becomes a problem; everything els
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
+from sys import intern
 from typing import Literal
 
 from apply.config.combinations import check_section
@@ -237,7 +238,8 @@ def _luns(sections: Mapping[str, dict[str, str]], order: Order, problems: list[P
         problems += dropped
         for problem in dropped:
             options.pop(problem.option, None)
-        luns[key.removeprefix(WWID_PREFIX)] = _lun(key, options)
+        lun = _lun(key, options)
+        luns[lun.wwid] = lun
     return luns, by_order
 
 
@@ -276,8 +278,8 @@ def _lun(key: str, options: Mapping[str, str]) -> Lun:
     rendered = _rendered(Scope.WWID, options)
     alias = rendered.pop("alias", None)
     return Lun(
-        wwid=key.removeprefix(WWID_PREFIX),
-        alias=alias,
+        wwid=intern(key.removeprefix(WWID_PREFIX)),
+        alias=alias and intern(alias),
         enabled=options.get("disable", "0") == "0",
         options=rendered,
         nodes=_names(options.get("nodes")),

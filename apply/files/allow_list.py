@@ -8,6 +8,7 @@ import hashlib
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import lru_cache
+from sys import intern
 
 HEADER = (
     b"# Multipath wwids, Version : 1.0\n"
@@ -69,7 +70,7 @@ class AllowList:
 @lru_cache(maxsize=1)
 def _active(content: bytes) -> frozenset[str]:
     """An apply reads the file before each of its steps."""
-    return frozenset(wwid for _, wwid in active_lines(content))
+    return frozenset(intern(wwid) for _, wwid in active_lines(content))
 
 
 def active_lines(content: bytes) -> Iterator[tuple[int, str]]:

@@ -8,6 +8,7 @@ kept in the state directory, for going back.
 import contextlib
 import errno
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
@@ -21,6 +22,7 @@ _HINTS = {
     errno.ENOSPC: "the disk is full",
     errno.EACCES: "the agent has to run as root",
 }
+_TEMPORARY = re.compile(rf"(?:{'|'.join(map(re.escape, NAMES))})(?:\.[0-9])?{re.escape(durable.TEMPORARY_SUFFIX)}")
 
 Reach = Callable[[str], None]
 
@@ -107,11 +109,10 @@ class DropIns:
     def clear_temporaries(self) -> None:
         """Remove what was prepared and not needed, and what an interrupted installation left."""
         self._prepared.clear()
-        for name in NAMES:
-            for pattern in (name, f"{name}.[0-9]"):
+        with contextlib.suppress(OSError):
+            for name in filter(_TEMPORARY.fullmatch, os.listdir(self.conf_dir)):  # noqa: PTH208
                 with contextlib.suppress(OSError):
-                    for path in self.conf_dir.glob(pattern + durable.TEMPORARY_SUFFIX):
-                        path.unlink()
+                    (self.conf_dir / name).unlink()
 
 
 def _linked(path: Path, beside: Path) -> Path | None:

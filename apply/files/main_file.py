@@ -5,11 +5,12 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
+from apply.by_key import ByKey, once_for_the_same
 from apply.syntax.blocks import read_blocks
 from apply.syntax.lexer import quote
-from store.limits import limit
 
 _SPECIAL_IN_ERE = re.compile(r"[.\[\](){}\\*+?^$|]")
+_HEADER = re.compile(r"(?:#[ -~]{0,200}\n)+\n")
 
 
 @dataclass(frozen=True)
@@ -42,22 +43,25 @@ class MainFile:
         lines = _section("defaults", self.defaults, "") if self.defaults else []
         lines += _section("overrides", self.overrides, "") if self.overrides else []
         if self.luns:
-            exceptions, sections = zip(*(_of_lun(wwid, *self.luns[wwid].items()) for wwid in sorted(self.luns)), strict=True)
-            lines += ["blacklist_exceptions {", *exceptions, "}", "multipaths {", *sections, "}"]
+            wwids = sorted(self.luns)
+            lines += ["blacklist_exceptions {", _exceptions(wwids), "}", "multipaths {", *map(_sections(self.luns).__getitem__, wwids), "}"]
         return "\n".join(lines) + "\n"
 
 
 @lru_cache(maxsize=2)
 def read_main_file(text: str) -> MainFile:
     """What the text of a main file on the disk sets, whichever version wrote it."""
-    root = read_blocks(text)
+    root = read_blocks(text.partition("\n\n")[2] if _HEADER.match(text) else text)  # the header is another one after each edit
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
 
 
-@lru_cache(maxsize=2 * limit("luns_per_node"))
-def _of_lun(wwid: str, *options: tuple[str, str]) -> tuple[str, str]:
-    """A LUN's exception from blacklists, and its section."""
-    return f"\twwid {quote(_exactly(wwid))}", "\n".join(_section("multipath", dict(options), "\t"))
+_sections: ByKey[Mapping[str, str], str] = ByKey(lambda options: "\n".join(_section("multipath", options, "\t")))
+
+
+@once_for_the_same
+def _exceptions(wwids: list[str]) -> str:
+    """The lines that except these LUNs from blacklists."""
+    return "\n".join(f"\twwid {quote(_exactly(wwid))}" for wwid in wwids)
 
 
 def _section(name: str, options: Mapping[str, str], indent: str) -> list[str]:

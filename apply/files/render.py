@@ -11,10 +11,13 @@ import hashlib
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
+from itertools import compress
 from pathlib import PurePath
 from types import MappingProxyType
 
-from apply.config.model import Model
+from apply.by_key import ByKey
+from apply.config.model import Lun, Model
 from apply.config.placing import Placed, place
 from apply.files.header import body, headed, is_ours
 from apply.files.line_diff import Piece, unified
@@ -23,6 +26,7 @@ from apply.options.lookup import supported
 from apply.options.option import Option, Scope, Version
 from apply.options.problems import Problem
 from apply.options.tables import PINNED, TABLES
+from apply.syntax.blocks import shared
 from apply.syntax.reader import NOTHING, Statement, read
 from store.codes.entry import Severity
 from store.codes.host import RENDER_UNSUPPORTED_OPTION
@@ -96,8 +100,11 @@ def _file(content: bytes, secret: bool) -> RenderedFile:
     return RenderedFile(content, 0o600 if secret else 0o644)
 
 
+_has_key: ByKey[Lun, bool] = ByKey(lambda lun: lun.enabled and "reservation_key" in lun.options)
+
+
 def _holds_key(model: Model) -> bool:
-    return "reservation_key" in model.defaults or any(lun.enabled for lun in model.luns.values() if "reservation_key" in lun.options)
+    return "reservation_key" in model.defaults or any(_has_key(model.luns).values())
 
 
 def _main(model: Model, version: Version | None, skipped: list[Problem], kept: Mapping[str, str]) -> MainFile:
@@ -105,18 +112,32 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
     placed = Placed()
     if not model.empty:
         pinned = {name.replace("-", "_"): value for name, value in PINNED.items()}
-        placed = place(model, _supported(DEFAULTS, Scope.DEFAULTS, model, model.defaults, version, skipped))
+        placed = place(model, _supported(DEFAULTS, Scope.DEFAULTS, model.level, model.defaults, version, skipped))
         defaults = {**placed.defaults, **pinned}
-    luns = {wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in kept.items()}
-    for wwid in sorted(model.luns):
-        lun = model.luns[wwid]
-        if not lun.enabled:
-            continue
-        options = _supported(WWID_PREFIX + wwid, Scope.WWID, model, lun.options, version, skipped) if lun.options else {}
-        luns[wwid] = {**placed.luns, **options, "wwid": wwid}
-        if lun.alias is not None:
-            luns[wwid]["alias"] = lun.alias
+    luns: dict[str, Mapping[str, str]] = {wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in kept.items()}
+    sections, left_out = _by_lun(version, model.level, tuple(placed.luns.items()))
+    found = sections(model.luns)
+    luns.update(found if len(model.enabled) == len(found) else {wwid: section for wwid, section in found.items() if section})
+    problems = left_out(model.luns)
+    skipped.extend(problem for wwid in sorted(compress(problems, problems.values())) for problem in problems[wwid])
     return MainFile(defaults, luns, placed.overrides)
+
+
+@lru_cache(maxsize=2)
+def _by_lun(
+    version: Version | None, level: int, common: tuple[tuple[str, str], ...]
+) -> tuple[ByKey[Lun, Mapping[str, str]], ByKey[Lun, tuple[Problem, ...]]]:
+    """Each LUN's section, empty if it is disabled, and what is left out of it. `common` stands in all, unless they say otherwise."""
+
+    def of(lun: Lun) -> tuple[Mapping[str, str], tuple[Problem, ...]]:
+        if not lun.enabled:
+            return _NOTHING, ()
+        skipped: list[Problem] = []
+        options = _supported(WWID_PREFIX + lun.wwid, Scope.WWID, level, lun.options, version, skipped)
+        alias = {} if lun.alias is None else {"alias": lun.alias}
+        return shared({**dict(common), **options, "wwid": lun.wwid, **alias}), tuple(skipped)
+
+    return ByKey(lambda lun: of(lun)[0]), ByKey(lambda lun: of(lun)[1])
 
 
 _OPTIONS: Mapping[Scope, Mapping[str, Option]] = {
@@ -133,14 +154,14 @@ _HELD_BACK: Mapping[str, Version] = {
 
 
 def _supported(
-    key: str, scope: Scope, model: Model, options: Mapping[str, str], version: Version | None, skipped: list[Problem]
+    key: str, scope: Scope, level: int, options: Mapping[str, str], version: Version | None, skipped: list[Problem]
 ) -> dict[str, str]:
     """The options as this release takes them, without those that it does not know."""
     result: dict[str, str] = {}
     for keyword, value in sorted(options.items()):
         option = _OPTIONS[scope][keyword]
         spelled = supported(option, value, version)
-        if spelled is not None and (version is None or model.level >= TO_ALL_THAT_KNOW or version >= _HELD_BACK.get(keyword, version)):
+        if spelled is not None and (version is None or level >= TO_ALL_THAT_KNOW or version >= _HELD_BACK.get(keyword, version)):
             result[keyword] = spelled
             continue
         release = ".".join(map(str, version or ()))

@@ -6,6 +6,7 @@ import time
 import weakref
 from collections.abc import Callable, Collection, Mapping, Sequence
 from operator import attrgetter
+from sys import intern
 from typing import Protocol
 
 from msgspec import Struct
@@ -30,6 +31,7 @@ from apply.multipathd.readings import Readings
 from apply.multipathd.topology import clean
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.database.worker import Worker
+from store.document import beyond
 from store.errors import PathmeshError, listed
 from store.health.cells import Cell
 from store.records import Records
@@ -219,7 +221,7 @@ class HealthCollector:
         if self._baselines is None:
             return []  # they could not be read: nothing may be written in their place, and nothing be called healthy
         before = self._baselines
-        if not self._subsystems and not any(map(is_subsystem, before.keys() - view.model.enabled)):
+        if not self._subsystems and not any(map(is_subsystem, beyond(before, view.model.enabled))):
             return []
         after, settings = dict(before), view.model.settings
         for subsystem in self._subsystems:
@@ -296,7 +298,7 @@ class HealthCollector:
     async def _known_baselines(self) -> dict[str, Baseline]:
         if self._baselines is None:
             stored = await self._records.load(BASELINES)
-            found = {wwid: decode(data) for wwid, data in stored.items()}
+            found = {intern(wwid): decode(data) for wwid, data in stored.items()}
             self._lost = tuple(sorted(wwid for wwid, baseline in found.items() if baseline is None))
             self._baselines = {wwid: Baseline() if baseline is None else baseline for wwid, baseline in found.items()}
         return self._baselines

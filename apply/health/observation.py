@@ -68,10 +68,10 @@ class Observed(Struct, frozen=True):
     `steady` are the maps that time alone does not change, each with the devices whose tokens count for it. All these are in `devices`.
     """
 
-    maps: Mapping[str, MapView]
-    paths: Mapping[PathKey, PathMemory]
+    maps: dict[str, MapView]
+    paths: dict[PathKey, PathMemory]
     suspended: Mapping[str, float]
-    steady: Mapping[str, Collection[str]]
+    steady: dict[str, Collection[str]]
     sources: Sources
     devices: frozenset[str] = frozenset()
 
@@ -106,7 +106,7 @@ def observe_maps(
     outdated = before.outdated(sources)
     if not outdated:
         return replace(before, sources=sources)
-    maps, memory, steady = dict(before.maps), dict(before.paths), dict(before.steady)
+    maps, memory, steady = before.maps.copy(), before.paths.copy(), before.steady.copy()  # `dict` is slow after a `pop`
     for wwid in outdated & maps.keys():
         steady.pop(wwid, None)
         for path in (maps[wwid] if wwid in sources.maps else maps.pop(wwid)).paths:  # the others keep their places

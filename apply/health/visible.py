@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from apply.cells.node_facts import MoreLuns, VisibleLun
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import Seen, clean
+from store.document import beyond
 from store.health.cells import VISIBLE_LUNS, Cell
 from store.limits import limit
 
@@ -21,7 +22,7 @@ _FABRIC = re.compile(r"/(?:rport-|session|port-)")
 
 def visible_luns(seen: Mapping[str, Seen], configured: Collection[str], facts: PathFacts) -> list[VisibleLun]:
     """All of them, by WWID."""
-    return [_visible(seen[wwid], facts) for wwid in sorted(seen.keys() - configured)]
+    return [_visible(seen[wwid], facts) for wwid in sorted(beyond(seen, configured))]
 
 
 def more_cells(luns: Sequence[VisibleLun], wall: float) -> list[Cell]:

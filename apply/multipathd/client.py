@@ -126,12 +126,15 @@ class MultipathdClient:
         only sets a flag. So is a refused list: the daemon answers one with `fail` when it finds that a map was removed behind its back. The
         help text, with which the daemon answers an unknown command, is an answer like any other.
         """
-        with Conversation(self, self._listener, self._answers, patient=True) as conversation:
+        with self.conversation(patient=True) as conversation:
             return await conversation.ask(command)
 
-    def conversation(self) -> "Conversation":
-        """For the questions of one poll. Both tries of each share one `timeout`: whoever looks again in a moment need not wait longer."""
-        return Conversation(self, self._listener, self._answers, patient=False)
+    def conversation(self, *, patient: bool = False) -> "Conversation":
+        """For questions that follow each other at once.
+
+        Unless it is `patient`, both tries of each share one `timeout`: a poll, which looks again in a moment, need not wait longer.
+        """
+        return Conversation(self, self._listener, self._answers, patient=patient)
 
 
 class Conversation:
@@ -229,7 +232,8 @@ async def _converse(connection: Connection, request: bytes, known: str, deadline
     if length == len(known) + 1:
         for at in range(0, length, PIECE_BYTES):
             piece = await connection.receive(min(PIECE_BYTES, length - at), deadline)
-            if piece != known[at : at + len(piece)].encode().ljust(len(piece), b"\0"):
+            text = piece.decode("latin-1")
+            if not (known.startswith(text, at) if at + PIECE_BYTES < length else text == known[at:] + "\0"):
                 begun = known[:at].encode() + piece
                 break
         else:

@@ -2,7 +2,8 @@
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -48,28 +49,51 @@ class Daemon:
     """One multipathd."""
 
     def __init__(
-        self, client: Asks, timing: Timing, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep, readings: Readings | None = None
+        self,
+        client: Asks,
+        timing: Timing,
+        sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
+        readings: Readings | None = None,
+        conversation: Callable[[], AbstractContextManager[Asks]] | None = None,
     ) -> None:
+        """`conversation()` gives whom to ask the questions of one reading; without one the client is asked."""
         self._readings = readings or Readings()
         self._client = client
+        self._conversation = conversation or (lambda: nullcontext(client))
         self._timing = timing
         self._sleep = sleep
+        self._answers: Sequence[object] = ()
         self.last: Live | None = None
         """What it said when it was read last."""
+        self.told = False
+        """Whether it was told to read its files since."""
 
     async def read(self) -> Live:
         """Everything that a reconcile needs to know. Raises MultipathdError; a list of maps that was cut is garbage."""
-        pid = re.match(r"pid ([0-9]+)", await self._client.ask("show daemon"))
-        config = await asyncio.to_thread(read_blocks, await self._client.ask("show config local"))
-        if pid is None or not any(config.sections()):
-            raise DaemonGarbage("multipathd's answer to `show daemon` or `show config local` makes no sense")
-        topology = await asyncio.to_thread(self._readings.maps.read, await self._client.ask("show maps json"))
+        with self._conversation() as daemon:
+            pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
+            if pid is None:
+                raise DaemonGarbage("multipathd's answer to `show daemon` makes no sense")
+            answers = (
+                int(pid[1]),
+                await daemon.ask("show config local"),
+                await daemon.ask("show maps json"),
+                await daemon.ask(PATHS_COMMAND),
+            )
+        if self.last is None or answers != self._answers:  # else what was worked out of it stays
+            self.last, self._answers = await asyncio.to_thread(self._understood, *answers), answers
+        self.told = False
+        return self.last
+
+    def _understood(self, pid: int, printed: str, maps: str, paths: str) -> Live:
+        config = read_blocks(printed)
+        if not any(config.sections()):
+            raise DaemonGarbage("multipathd's answer to `show config local` makes no sense")
+        topology = self._readings.maps.read(maps)
         if not topology.complete or topology.unreadable:
             raise DaemonGarbage(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
-        live = Live(int(pid[1]), config, topology, self._readings.paths.read(await self._client.ask(PATHS_COMMAND)))
-        if self.last is None or self.last.config is not config or self.last != live:  # else what was worked out of it stays
-            self.last = live
-        return self.last
+        live = Live(pid, config, topology, self._readings.paths.read(paths))
+        return self.last if self.last is not None and self.last.config is config and self.last == live else live
 
     async def ask(self, question: str) -> str:
         """The answer to one question. Raises MultipathdError."""
@@ -77,6 +101,7 @@ class Daemon:
 
     async def tell(self) -> None:
         """Have it read its files again; it does so after its answer. Raises MultipathdError, ReconfigurePending or ReconfigureFailed."""
+        self.told = True
         try:
             await self._client.ask("reconfigure")
         except DaemonTimeout as error:

@@ -2,23 +2,27 @@
 
 import re
 from dataclasses import replace
+from itertools import accumulate
+from sys import intern
 from typing import NamedTuple
 
 import msgspec
 
-from apply.multipathd.topology import Map, Topology, distinct, parse
+from apply.multipathd.topology import Map, Topology, parse
 
 _HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\n   "maps": \[')
 _MAP_END, _TAIL = "\n   }", "]\n}\n"
 _decoder = msgspec.json.Decoder(Map)
+RUN = 32
+"""So many maps are compared with their former text at once."""
 
 
 class _Answer(NamedTuple):
-    """`places` are where each map stands in the text; none if that is not laid out as the daemon does it."""
+    """`lengths` are those of each map's text with the character behind it; none if that is not laid out as the daemon does it."""
 
     text: str
     topology: Topology
-    places: list[slice]
+    lengths: list[int]
 
 
 class MapList:
@@ -40,25 +44,31 @@ def _map_by_map(text: str, last: _Answer) -> _Answer | None:
     head = _HEAD.match(text)
     if head is None:
         return None
-    former = zip(last.places, last.topology.maps, strict=False)
-    maps, places, at = [], [], head.end()
-    while True:
-        old = next(former, None)
-        if old is not None and text.startswith(printed := last.text[old[0]], at):
-            end, found = at + len(printed), old[1]
+    starts = [*accumulate(last.lengths, initial=head.end())]  # all heads are equally long
+    maps: list[Map] = []
+    lengths: list[int] = []
+    at = head.end()
+    while not maps or text[at - 1] == ",":
+        place = len(maps)
+        for after in (place + RUN, place + 1) if place % RUN == 0 else (place + 1,):
+            if after < len(starts) and text.startswith(last.text[starts[place] : starts[after]], at):
+                maps += last.topology.maps[place:after]
+                lengths += last.lengths[place:after]
+                at += starts[after] - starts[place]
+                break
         else:
             try:
                 end = text.index(_MAP_END, at) + len(_MAP_END)
-                found = _shared(_decoder.decode(text[at:end]), last)
+                maps.append(_shared(_decoder.decode(text[at:end]), last))
             except (ValueError, msgspec.MsgspecError, RecursionError):
                 return None
-        maps.append(found)
-        places.append(slice(at, end))
-        if text[end : end + 1] != ",":
-            break
-        at = end + 1
-    topology = distinct(tuple(maps), ())
-    return _Answer(text, topology, places) if text[end:] == _TAIL and len(topology.maps) == len(maps) else None
+            if end == len(text):
+                return None
+            lengths.append(end + 1 - at)
+            at = end + 1
+    topology = Topology(tuple(maps))
+    whole = text[at - 1 :] == _TAIL and len(topology.by_wwid) == len(maps) and "" not in topology.by_wwid
+    return _Answer(text, topology, lengths) if whole else None
 
 
 def _at_once(text: str, last: _Answer) -> _Answer:
@@ -68,4 +78,6 @@ def _at_once(text: str, last: _Answer) -> _Answer:
 
 def _shared(found: Map, last: _Answer) -> Map:
     old = last.topology.by_wwid.get(found.uuid, found)
-    return old if old == found else found
+    if old is not found and old == found:
+        return old
+    return msgspec.structs.replace(found, uuid=intern(found.uuid), name=intern(found.name))

@@ -12,10 +12,12 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from operator import attrgetter
+from sys import intern
 from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
+from apply.by_key import ByKey, once_for_the_same
 from apply.syntax.reader import Statement
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'
@@ -321,7 +323,7 @@ def parse_sizes(text: str) -> dict[str, int]:
         wwid, bar, size = line.rpartition("|")
         found = size_bytes(size)
         if bar and found is not None:
-            sizes[wwid.strip()] = found
+            sizes[intern(wwid.strip())] = found
     return sizes
 
 
@@ -351,7 +353,7 @@ def parse_paths(text: str) -> dict[str, Seen]:
         if len(fields) == 7 and fields[0]:
             wwid, hcil, dev, size, in_map, serial, device = fields
             told = SeenPath(hcil, size if size_bytes(size) else "", "" if serial == "[undef]" else serial, *_device(device))
-            rows.setdefault(wwid, []).append((dev, in_map, told))
+            rows.setdefault(intern(wwid), []).append((dev, in_map, told))
     return {wwid: _seen(wwid, found) for wwid, found in rows.items()}
 
 
@@ -400,16 +402,23 @@ class Live:
         return self.topology.by_wwid
 
     @cached_property
-    def names(self) -> dict[str, str]:
-        """The maps' names by WWID."""
-        return dict(map(attrgetter("uuid", "name"), self.topology.maps))
+    def names(self) -> Mapping[str, str]:
+        """The maps' names by WWID, in no order of meaning."""
+        return _names(self.maps)
 
     @cached_property
     def luns(self) -> Mapping[str, Mapping[str, str]]:
         """What is in effect of each LUN's own section, by WWID."""
         return self.config.luns()
 
-    def named_otherwise(self, names: Mapping[str, str]) -> dict[str, str]:
+    def named_otherwise(self, names: Mapping[str, str]) -> Mapping[str, str]:
         """Those of these names, by WWID, whose map is there under another one."""
-        present = self.names
-        return {wwid: name for wwid, name in names.items() if present.get(wwid, name) != name}
+        return _otherwise(names, self.names)
+
+
+_names: ByKey[Map, str] = ByKey(attrgetter("name"))
+
+
+@once_for_the_same
+def _otherwise(names: Mapping[str, str], present: Mapping[str, str]) -> Mapping[str, str]:
+    return {wwid: name for wwid, name in names.items() if present.get(wwid, name) != name}

@@ -124,7 +124,7 @@ def intent(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -
         attempt.desired.digest,
         {name: _known_hashes(attempt, name, present.get(name)) for name in NAMES},
         told=heard or not (attempt.must_tell or takes_lines),
-        working={wwid: name for wwid, name in worked.items() if wwid not in leaving},
+        working={wwid: name for wwid, name in worked.items() if wwid not in leaving} if leaving else worked,
         saved=hashes_of(attempt.saved),
     )
 

@@ -1,10 +1,12 @@
 """Where a node keeps what it remembers of its own hand on the host: in its database, and in a note beside multipath's files."""
 
 from collections.abc import Collection, Iterable, Mapping
+from sys import intern
 from typing import TypeVar
 
 import msgspec
 
+from apply.by_key import once_for_the_same
 from apply.files.written_record import Written, WrittenRecord
 from apply.health.outcome import ApplyOutcome
 from apply.host.threads import uninterrupted
@@ -31,12 +33,11 @@ class Ledger:
         self._records = records
         self._beside = beside
         self.unwritten = ""
-        self._decoded: tuple[Mapping[str, bytes], Mapping[str, Owned]] = ({}, {})
 
     async def load(self) -> Remembered:
         """Everything. A record that cannot be read counts as absent: then nothing on the host is ours, which is the safe side."""
         apply = await self._records.load(KIND)
-        rows = self._rows(await self._records.load(OWNED))
+        rows, _ = _rows(await self._records.load(OWNED))
         return Remembered(
             _decode(apply.get(_JOURNAL), Journal),
             _decode(apply.get(_OUTCOME), ApplyOutcome),
@@ -45,14 +46,6 @@ class Ledger:
             rows,
             written=found.files if self._beside and (found := self._beside.read()) else {},
         )
-
-    def _rows(self, stored: Mapping[str, bytes]) -> Mapping[str, Owned]:
-        """The rows of ownership that can be read."""
-        lines = dict(stored)
-        lines.pop(_NUMBER, None)
-        if lines != self._decoded[0]:
-            self._decoded = (lines, {wwid: row for wwid, data in lines.items() if (row := _decode(data, Owned)) is not None})
-        return self._decoded[1]
 
     async def take_back(self, allowed: Collection[str], now: float) -> None:
         """Go by the note on the host if it is newer than these records: they are those of a new node, or were put back.
@@ -67,6 +60,8 @@ class Ledger:
             put = {wwid: _encode(known.get(wwid, row)) for wwid, row in rows.items()}
             gone = stored.keys() - rows.keys() - {_NUMBER}
             await self._records.change(OWNED, {**put, _NUMBER: _encode(found.number)}, sorted(gone))
+        elif found is not None and found.lines == _rows(stored)[1]:
+            return
         await self._note()
 
     async def _note(self, files: Mapping[str, str] | None = None) -> None:
@@ -77,7 +72,7 @@ class Ledger:
         if files is None:
             committed = _decode((await self._records.load(KIND)).get(_COMMITTED), CommittedFiles) or CommittedFiles()
             files = committed.hashes if before is None else before.files
-        lines = {wwid: row.name for wwid, row in self._rows(stored).items() if row.confirmed}
+        _, lines = _rows(stored)
         if (before.files, before.lines) == (files, lines) if before else not (files or lines):
             return
         number = max(_decode(stored.get(_NUMBER), int) or 0, before.number if before else 0) + 1
@@ -109,6 +104,19 @@ class Ledger:
         """Write and remove rows of ownership."""
         await self._records.change(OWNED, {wwid: _encode(row) for wwid, row in rows.items()}, list(forget))
         await self._note()
+
+
+def _rows(stored: Mapping[str, bytes]) -> tuple[Mapping[str, Owned], Mapping[str, str]]:
+    """The rows of ownership that can be read, and the name in each that is confirmed."""
+    lines = dict(stored)
+    lines.pop(_NUMBER, None)
+    return _decoded(lines)
+
+
+@once_for_the_same
+def _decoded(lines: Mapping[str, bytes]) -> tuple[Mapping[str, Owned], Mapping[str, str]]:
+    rows = {intern(wwid): row for wwid, data in lines.items() if (row := _decode(data, Owned)) is not None}
+    return rows, {wwid: intern(row.name) for wwid, row in rows.items() if row.confirmed}
 
 
 def _encode(value: object) -> bytes:

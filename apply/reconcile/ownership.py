@@ -20,6 +20,7 @@ from apply.reconcile.ledger import Ledger
 from apply.reconcile.plan import Plan
 from apply.volumes.in_use import InUse
 from store.codes.host import PRUNE_DEFERRED, WRITE_FAILED
+from store.document import beyond
 from store.errors import PathmeshError
 
 RETRY_SECONDS = 2 * LONGEST_SECONDS
@@ -73,7 +74,7 @@ class Ownership:
         """
         for _ in range(_TRIES):
             before = read(self._path)
-            wwids = tuple(sorted(set(wanted) - before.active))
+            wwids = tuple(sorted(beyond(wanted, before.active)))
             addition = before.addition({*wwids, *others})
             if not addition:
                 return ()

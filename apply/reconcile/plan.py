@@ -10,12 +10,14 @@ from dataclasses import dataclass, field, replace
 
 import msgspec
 
+from apply.by_key import ByKey, once_for_the_same
 from apply.files.allow_list import AllowList
 from apply.files.friendly_names import names_in, names_kept
 from apply.files.header import body, is_intact, is_ours
 from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import FRIENDLY, MAIN, NAMES, Rendered, RenderedFile, hashes_of, is_managed, sha256, text_of
 from apply.reconcile.journal import Remembered
+from store.document import beyond, differing
 from store.errors import PathmeshError, listed
 
 
@@ -89,7 +91,7 @@ def make_plan(desired: Desired, files: Mapping[str, bytes], allowed: AllowList, 
     wanted = desired.rendered.files
     install = {name: wanted[name] for name in _in_order(wanted, files) if files.get(name) != wanted[name].content}
     remove = tuple(name for name in reversed(NAMES) if name in files and name not in wanted)
-    unwanted = remembered.owned.keys() - desired.allow_list
+    unwanted = beyond(remembered.owned, desired.allow_list)
     foreign = tuple(name for name in (*install, *remove) if name in files and not is_managed(files[name], remembered.known_hashes(name)))
     newer = any(body(files[name]) != body(install[name].content) for name in remembered.newer & install.keys())
     loses = _takes_away(read_main_file(files.get(MAIN, b"").decode("utf-8", "replace")), desired.rendered.main, desired.allow_list)
@@ -161,9 +163,10 @@ def _takes_away(present: MainFile, wanted: MainFile, configured: Collection[str]
 
     Of a LUN that is not `configured` any more, and of which the name stays, each option is one.
     """
-    if present.defaults.keys() - wanted.defaults.keys() or present.luns.keys() - wanted.luns.keys():
+    changed = {*filter(present.luns.__contains__, differing(present.luns, wanted.luns))}
+    if present.defaults.keys() - wanted.defaults.keys() or changed.difference(wanted.luns):
         return True
-    lost = ((wwid, options.keys() - wanted.luns[wwid].keys()) for wwid, options in present.luns.items() if options != wanted.luns[wwid])
+    lost = ((wwid, present.luns[wwid].keys() - wanted.luns[wwid].keys()) for wwid in changed)
     return any("alias" in options or (options and wwid not in configured) for wwid, options in lost)
 
 
@@ -174,17 +177,25 @@ def leaving_names(desired: Desired, verified: Mapping[str, RenderedFile], owned:
     of what makes its map has to stay too. A name that another LUN is to have is not among them.
     """
     luns = read_main_file(text_of(verified.get(MAIN))).luns
-    leaving = {wwid: options.get("alias", wwid) for wwid, options in luns.items() if wwid not in desired.allow_list}
+    leaving = {wwid: luns[wwid].get("alias", wwid) for wwid in beyond(luns, desired.allow_list)}
     taken = set(wanted_names(desired).values()) if leaving else ()
     return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (name != wwid or wwid in owned)}
 
 
-def wanted_names(desired: Desired) -> dict[str, str]:
+def wanted_names(desired: Desired) -> Mapping[str, str]:
     """WWID to the name that its map should have: its alias, or else the WWID itself."""
-    luns = desired.rendered.main.luns
-    return {wwid: luns.get(wwid, {}).get("alias", wwid) for wwid in desired.allow_list}
+    return _names(desired.allow_list, _aliases(desired.rendered.main.luns))
 
 
+_aliases: ByKey[Mapping[str, str], str | None] = ByKey(lambda options: options.get("alias"))
+
+
+@once_for_the_same
+def _names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[str, str]:
+    return {wwid: aliases.get(wwid) or wwid for wwid in wwids}
+
+
+@once_for_the_same
 def names_to_free(names: Mapping[str, str], live: Mapping[str, str]) -> frozenset[str]:
     """The managed LUNs whose present name another LUN is to take: multipathd refuses a name in use, so they get a neutral one first.
 

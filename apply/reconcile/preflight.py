@@ -5,12 +5,13 @@ and a LUN that is new in our files may have a map of another name already.
 """
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 import msgspec
 
+from apply.by_key import once_for_the_same
 from apply.config.blacklist import Loss, brought_about, hidden_maps, loss_message
 from apply.config.lint import keeping_name
 from apply.config.sightings import Sighting
@@ -32,7 +33,9 @@ from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse, *, accept_renames: bool) -> list[ApplyError]:
     """Why nothing may be written. `accept_renames` allows what takes a map's name, not what takes its paths, or the host's next boot."""
-    errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs)
+    errors = []
+    if _not_given(attempt.names, live.names):
+        errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs)
     if OVERRIDES in attempt.plan.install:
         before, after = attempt.saved_overrides, attempt.desired.rendered.overrides
         errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read, paths.files_of_others().values())))
@@ -148,15 +151,20 @@ def _affected(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
 
 def taken_names(names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path) -> list[ApplyError]:
     """The wanted names (by WWID) that something else on this host has and will keep."""
-    holders = {name: wwid for wwid, name in live.names.items()}
     errors = []
-    for wwid, name in sorted((wwid, name) for wwid, name in names.items() if holders.get(name) != wwid):
-        holder = holders.get(name)
+    for wwid, name, holder in _not_given(names, live.names):
         if holder is not None and (holder not in names or names[holder] == name):
             errors.append(_taken(wwid, name, f"the map of {holder}"))
         elif holder is None and name != wwid and (other := _other_device(mapper / name, wwid, sysfs)):
             errors.append(_taken(wwid, name, other))
     return errors
+
+
+@once_for_the_same
+def _not_given(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
+    """Each WWID whose map has not its wanted name, with that name and the WWID of the map that has it."""
+    holders = {name: wwid for wwid, name in present.items()}
+    return sorted((wwid, name, holders.get(name)) for wwid, name in names.items() if holders.get(name) != wwid)
 
 
 def _other_device(node: Path, wwid: str, sysfs: Path) -> str:

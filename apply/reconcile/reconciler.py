@@ -81,13 +81,14 @@ class Reconciler:
         accept_renames: bool = False,
         timing: Timing | None = None,
         readings: Readings | None = None,
+        conversation: Callable[[], contextlib.AbstractContextManager[Asks]] | None = None,
         reach: Reach = real_reach,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self._paths = paths
         self._clock = clock
         self._accept_renames = accept_renames
-        self._daemon = Daemon(client, timing or Timing(), sleep, readings)
+        self._daemon = Daemon(client, timing or Timing(), sleep, readings, conversation)
         self._ledger = Ledger(records, WrittenRecord(paths.written, paths.machine_id))
         self._in_use = in_use or NothingInUse()
         self._ownership = Ownership(paths.wwids, self._ledger, clock, self._in_use, reach)
@@ -173,7 +174,8 @@ class Reconciler:
             desired = replace(desired, may_remove=False)
         saved = going_back(remembered, kept, present)
         desired, names = await with_names_in_use(desired, saved, remembered.owned, self._in_use)
-        desired = replace(desired, rendered=await asyncio.to_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES)))
+        if desired.rendered.with_overrides is not None:
+            desired = replace(desired, rendered=await asyncio.to_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES)))
         noted = noted_names(remembered, saved, present, self._paths)
         desired, waiting = await with_noted_names(desired, noted, self._paths, self._in_use, accept_renames=self._accept_renames)
         files = {name: file.content for name, file in present.items()}

@@ -22,6 +22,7 @@ from apply.reconcile.journal import Remembered
 from apply.reconcile.plan import Desired, wanted_names
 from apply.syntax.reader import read
 from apply.volumes.in_use import InUse
+from store.document import beyond
 
 
 def noted_names(
@@ -93,7 +94,7 @@ def affected_maps(live: Live, managed: Collection[str], allowed_after: Collectio
     `allowed_after` are the lines of the allow-list once ours are added.
     """
     effective = live.config.merged("defaults")
-    others = {wwid: name for wwid, name in live.names.items() if wwid not in managed}
+    others = {wwid: live.names[wwid] for wwid in sorted(beyond(live.names, managed))}
     named = _aliases(live) if others else {}
     renamed = {wwid: name for wwid, name in others.items() if friendly(effective) and name != wwid and wwid not in named}
     strict = effective.get("find_multipaths") == "strict"

@@ -20,6 +20,7 @@ from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import NOTHING, Statement, read
 from apply.syntax.same_value import same_value
 from store.codes.host import ALIAS_CONFLICT, OVERRIDDEN_LOCALLY, RECONFIGURE_FAILED, WWID_BLACKLISTED, WWID_CREATE_FAILED, WWID_NOT_VISIBLE
+from store.document import beyond, differing
 
 ALLOW_LIST = "/etc/multipath/wwids"
 """Where multipathd looks if nothing tells it otherwise."""
@@ -82,8 +83,9 @@ def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
     nobody knows whether the paths went or were hidden: it counts as hidden, for going back harms nobody.
     """
     hint = "journalctl -u multipathd and `multipathd show blacklist` say why; an unknown selector, checker or feature does this, or a rule"
-    errors, usable = [], _usable(live.maps)
-    for wwid, name in sorted((wwid, name) for wwid, name in wanted.working.items() if not usable.get(wwid)):
+    errors = []
+    for wwid in sorted(beyond(wanted.working, working_maps(live))):
+        name = wanted.working[wwid]
         there = wwid in live.seen or wwid in wanted.attached or not _TOLD_BY_KERNEL.fullmatch(wwid)
         loss = _loss(live.maps.get(wwid)) if there else ""
         if loss:
@@ -100,10 +102,10 @@ def _lost_names(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
             yield ApplyError(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", wwid=wwid)
 
 
-def working_maps(live: Live) -> dict[str, str]:
+def working_maps(live: Live) -> Mapping[str, str]:
     """The maps with at least one usable path: WWID to name."""
     usable = _usable(live.maps)
-    return {wwid: name for wwid, name in live.names.items() if usable[wwid]}
+    return live.names if all(usable.values()) else {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 
 def _loss(new: Map | None) -> str:
@@ -137,7 +139,9 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
             if any(options.get("user_friendly_names") in ("yes", "1", "on") for options in inside):
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
     blocks = live.luns
-    unlike = {wwid: values for wwid, values in wanted.main.luns.items() if values != blocks.get(wwid) and wwid in live.maps}
+    unlike = {
+        wwid: wanted.main.luns[wwid] for wwid in differing(blocks, wanted.main.luns) if wwid in wanted.main.luns and wwid in live.maps
+    }
     for wwid, values in sorted(unlike.items()):
         for key, value in sorted(values.items()):
             found = blocks.get(wwid, {}).get(key)
@@ -218,7 +222,7 @@ def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
 
 def _without_map(wanted: Wanted, live: Live) -> list[ApplyError]:
     errors = []
-    for wwid in sorted(wanted.names.keys() - live.maps.keys()):
+    for wwid in sorted(beyond(wanted.names, live.maps)):
         if wwid in live.seen:
             message = f"the paths of {wwid} are visible, but multipathd made no map of them"
             errors.append(ApplyError(WWID_CREATE_FAILED, message, wwid=wwid))
@@ -229,7 +233,7 @@ def _without_map(wanted: Wanted, live: Live) -> list[ApplyError]:
 
 
 def _not_visible(wanted: Wanted, live: Live) -> list[ApplyError]:
-    hidden = wanted.names.keys() - live.maps.keys() - live.seen.keys() - set(wanted.attached)
+    hidden = beyond(beyond(beyond(wanted.names, live.maps), live.seen), wanted.attached)
     if not hidden:
         return []
     return [ApplyError(WWID_NOT_VISIBLE, f"no path to {sorted_names(hidden)}")]

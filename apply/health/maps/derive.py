@@ -21,7 +21,7 @@ from apply.health.maps.present import present_cell
 from apply.health.maps.view import HostView
 from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
-from store.document import differing
+from store.document import beyond, differing
 from store.health.cells import Cell
 from store.limits import limit
 
@@ -115,7 +115,7 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
         learned = {wwid: rest(known) for wwid, known in learned.items()}
     cells, after = _present(view, seen.maps, present, learned, memory)
     shown = dict(after.shown)
-    absent = view.expected_here(view.expected.keys() - seen.maps.keys()) | view.topology.unreadable.difference(seen.maps)
+    absent = view.expected_here(beyond(view.expected, seen.maps)) | view.topology.unreadable.difference(seen.maps)
     for wwid in sorted(absent):
         cell = absent_cell(view, view.topology, wwid, learned.get(wwid, Baseline()), memory.shown.get(wwid), busy_since)
         shown[wwid] = _held(memory.shown.get(wwid), cell, view.now)

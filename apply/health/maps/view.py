@@ -11,6 +11,7 @@ from apply.health.outcome import ApplyOutcome
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.topology import Seen, Topology
 from store.codes.entry import MaybeCode
+from store.document import differing
 
 
 class HostView(Struct, frozen=True):
@@ -67,7 +68,7 @@ class HostView(Struct, frozen=True):
 
 def same_for_health(one: Model, other: Model) -> bool:
     """Whether two models make the same cells of a host: they differ at most in comments of LUNs and in what only multipathd is told."""
-    if one.settings != other.settings or one.storages != other.storages or one.luns.keys() != other.luns.keys():
+    if one.settings != other.settings or one.storages != other.storages:
         return False
-    pairs = ((lun, other.luns[wwid]) for wwid, lun in one.luns.items() if lun is not other.luns[wwid])
-    return all(old == new or old == replace(new, comment=old.comment, options=old.options) for old, new in pairs)
+    pairs = ((one.luns.get(wwid), other.luns.get(wwid)) for wwid in differing(one.luns, other.luns))
+    return all(old and new and old == replace(new, comment=old.comment, options=old.options) for old, new in pairs)

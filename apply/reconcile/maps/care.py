@@ -68,19 +68,22 @@ class MapCare:
         views = await self._views(attempt.before)
         self._before = self._before or views
         in_order = self._in_order(views)
-        others = {wwid: views[wwid] for wwid in attempt.before.maps if not in_order[wwid]}
+        others = {wwid: views[wwid] for wwid, fine in in_order.items() if not fine}
         await self._keep(before_reconfigure(owed, others, _regrouped(attempt, others)))
 
     async def attend(self, attempt: Attempt) -> tuple[list[ApplyError], frozenset[str]]:
         """Do what is due, and say in what maps of the configuration still differ from it: notes, and their WWIDs.
 
-        It asks the daemon only if something is owed or it was told to read its files. What fails here fails no apply: it is tried again.
+        It asks the daemon only if something is owed, or if it was told to read its files and no reading since has found all maps in order.
+        What fails here fails no apply: it is tried again.
         """
         if attempt.before is None:
             return [], frozenset()
         self._waiting = frozenset(attempt.queueing)
         try:
             owed, live = await self._load(), self._daemon.last or attempt.before
+            if self._before is not None and not (owed or attempt.force or self._daemon.told) and await self._is_unharmed(live):
+                self._before = None
             if owed or self._before is not None or attempt.force:
                 live = await self._daemon.read()
                 if self._before is not None or attempt.force or any(one.before is not None and one.left is None for one in owed.values()):
@@ -92,6 +95,12 @@ class MapCare:
         found.update({wwid: waits_for_a_path(live.names[wwid]) for wwid in attempt.queueing if wwid in live.names})
         notes = [ApplyError(MAP_DIFFERS, f"map {live.names[wwid]}: {what}", wwid=wwid) for wwid, what in sorted(found.items())]
         return notes, frozenset(found)
+
+    async def _is_unharmed(self, live: Live) -> bool:
+        """Whether every map is there as before the `reconfigure`, under its name and in order."""
+        before, views = self._before or {}, await self._views(live)
+        named = all(wwid in before and wwid in views and before[wwid].map.name == views[wwid].map.name for wwid in differing(before, views))
+        return named and all(self._in_order(views).values())
 
     async def _compare(self, attempt: Attempt, live: Live) -> None:
         """What the `reconfigure` made of the maps."""

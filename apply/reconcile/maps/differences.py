@@ -4,6 +4,7 @@ Pure. What multipathd changes by itself is no difference: retries that ran out, 
 """
 
 from collections.abc import Iterator, Mapping
+from itertools import compress
 
 from apply.by_key import ByKey
 from apply.files.main_file import MainFile
@@ -15,6 +16,7 @@ _IGNORED = frozenset({QUEUE, "retain_attached_hw_handler"})
 """Words of the features that other options stand for."""
 _IN_TABLE = frozenset({"path_selector", "features", "path_grouping_policy"})
 _COMPARED = _IN_TABLE | {"no_path_retry"}
+_compared: ByKey[Mapping[str, str], bool] = ByKey(lambda options: not _COMPARED.isdisjoint(options))
 
 
 def differences(main: MainFile, live: Live) -> dict[str, str]:
@@ -23,10 +25,9 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
     A value that the daemon has not taken over from our file is told of by `verify`. A suspended map is just being loaded.
     """
     blocks, left, found = live.luns, _left_queueing(live.maps), {}
-    for wwid, wanted in main.luns.items():
-        if _COMPARED.isdisjoint(wanted) and not left.get(wwid):
-            continue
-        each = live.maps.get(wwid)
+    compared = _compared(main.luns)
+    for wwid in {*compress(compared, compared.values()), *filter(main.luns.__contains__, compress(left, left.values()))}:
+        wanted, each = main.luns[wwid], live.maps.get(wwid)
         if each is None or each.dm_st == "suspend" or not each.path_groups:
             continue
         effective = blocks.get(wwid, {})

@@ -5,9 +5,11 @@ after would be two hosts to the array: the node is fenced from its own disk, or 
 """
 
 from collections.abc import Awaitable, Callable, Mapping
+from itertools import compress
 from types import MappingProxyType
 from typing import NamedTuple
 
+from apply.by_key import ByKey
 from apply.files.main_file import MainFile
 from apply.health.outcome import ApplyError
 from apply.multipathd.client import CommandFailed
@@ -18,6 +20,8 @@ from store.codes.host import KEY_REGISTERED
 Ask = Callable[[str], Awaitable[str]]
 _KEY = "reservation_key"
 _NOT_REGISTERED = frozenset({"0", "unset"})
+
+_keyed: ByKey[Mapping[str, str], bool] = ByKey(lambda options: _KEY in options)
 
 
 class Keys(NamedTuple):
@@ -34,8 +38,8 @@ class Keys(NamedTuple):
 async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[ApplyError]:
     """An error for each map whose key our files would change, and that is registered, or of which multipathd does not say."""
     printed, defaults = live.luns, live.config.merged("defaults").get(_KEY)
-    errors = []
-    for wwid in sorted(wwid for wwid in live.maps if defaults or _KEY in printed.get(wwid, ())):
+    errors, keyed = [], _keyed(printed)
+    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, compress(keyed, keyed.values()))):
         found, ours, present = live.maps[wwid], after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)
         if before.of(wwid) == ours or not present or same_value(_KEY, ours or "", present):
             continue

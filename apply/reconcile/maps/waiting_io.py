@@ -6,7 +6,9 @@ With no path left, `reconfigure` may make the table of a map anew, and then with
 
 from collections.abc import Mapping
 from dataclasses import replace
+from itertools import compress
 
+from apply.by_key import ByKey
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.health.outcome import ApplyError
@@ -21,16 +23,18 @@ def is_waited_for(found: Map) -> bool:
     return found.queues and not has_path(found, SERVING) and bool(path_classes(found))
 
 
+_waited_for = ByKey(is_waited_for)
+
+
 def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool, overrides_lose: bool = False) -> dict[str, str]:
     """The maps whose waiting I/O the `wanted` main file would lose, by WWID, with the `no_path_retry` that goes on as it is.
 
     `present` is our file as it is in effect; `writes` says that the daemon is going to read its files anyway, `overrides_lose` that the
     overrides set the option no longer. What a map does counts, not what our file says: the array's own value may have gone before that.
     """
-    found = {}
-    for wwid, each in live.maps.items():
-        if not is_waited_for(each):
-            continue
+    found, waited_for = {}, _waited_for(live.maps)
+    for wwid in compress(waited_for, waited_for.values()):
+        each = live.maps[wwid]
         before = present.options_of(wwid).get(_OPTION)
         goes = before is not None or overrides_lose or (writes and each.queueing == "-")
         if _OPTION not in wanted.options_of(wwid) and goes:

@@ -5,7 +5,7 @@ from pathlib import Path
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.multipathd.map_list import MapList
+from apply.multipathd.map_list import RUN, MapList
 from apply.multipathd.topology import parse
 
 
@@ -19,7 +19,7 @@ def test_maps_come_change_and_go(hosts: list[list[tuple[str, str]]]) -> None:
     reader, before = MapList(), parse("")
     for text in map(printed, hosts):
         found = reader.read(text)
-        assert found == parse(text) and len(reader._last.places) in (0, len(found.maps))
+        assert found == parse(text) and len(reader._last.lengths) in (0, len(found.maps))
         assert all(new is old for new in found.maps for old in before.maps if new == old)
         before = found
 
@@ -36,4 +36,13 @@ def test_the_real_daemon_is_read_map_by_map() -> None:
     reader, lists = MapList(), [text for text in texts if '"maps": [{' in text]
     assert lists
     for text in lists:
-        assert reader.read(text) == parse(text) and reader._last.places
+        assert reader.read(text) == parse(text) and reader._last.lengths
+
+
+@given(st.lists(st.tuples(st.integers(0, 3 * RUN), st.sampled_from([None, "x", "longer"])), max_size=6))
+def test_long_lists_change_anywhere(steps: list[tuple[int, str | None]]) -> None:
+    reader, maps = MapList(), dict.fromkeys(range(3 * RUN), "x")
+    for number, name in [(0, "x"), *steps]:
+        maps[number] = name
+        text = printed([(str(wwid), name) for wwid, name in maps.items() if name])
+        assert reader.read(text) == parse(text) and reader._last.lengths

@@ -41,3 +41,11 @@ def test_a_block_is_read_once_and_not_all_are_kept() -> None:
     one, other = (read_blocks(TEXT.replace("a362", name)).luns() for name in "bc")
     assert one["361"] is other["361"] and other["362"]["alias"] == "c"
     assert all(cache.cache_info().maxsize for cache in (read_blocks, _beside, _block))
+
+
+@given(st.lists(st.sampled_from(CHANGES), max_size=4))
+def test_what_was_read_before_has_no_say(changes: list[tuple[int, int, str]]) -> None:
+    for change in changes:
+        read_blocks.cache_clear()
+        compare([])
+        compare([change])

@@ -348,3 +348,11 @@ async def test_a_renamed_map_on_standby_paths_alone_keeps_the_io_that_waits(host
 async def unwritable(kind: str, *_: object) -> None:
     if kind == "apply.maps":
         raise UnavailableError("the disk is full", code="write-failed")
+
+
+async def test_the_maps_are_read_once_more_only_if_one_is_not_in_order(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    await host.converge(Lun(OURS, options={"no_path_retry": "5"}))
+    assert host.acts == ["reconfigure"] and host.asked.count("show maps json") == 2
+    await host.converge(Lun(OURS, alias="other", options={"no_path_retry": "5"}))
+    assert host.asked.count("show maps json") > 2
