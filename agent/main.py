@@ -68,8 +68,10 @@ from store.replica.members import MEMBER_PREFIX
 
 UNANSWERED_QUESTIONS = 12
 """A poll asks a handful of questions, each twice: so many time-outs may pass before it is late."""
-YOUNG_OBJECTS = 20_000
-"""Before the collector looks: what a poll or an apply of a thousand LUNs makes is then gone by itself, and never grows old."""
+COLLECTOR = (4_000, 0, 300)
+"""Its thresholds. The loop stands still while it looks, up to a microsecond for each object: so it looks at few young ones at a time,
+at what that leaves with the next of them, and at all only after some millions were made.
+"""
 
 log = structlog.get_logger("agent")
 
@@ -78,7 +80,7 @@ def run(settings: Settings) -> int:
     """Run the agent until SIGTERM or SIGINT; returns the exit status. PathmeshError for what keeps it from starting."""
     configure(settings.log)
     forbid_core_dumps()
-    gc.set_threshold(YOUNG_OBJECTS)
+    gc.set_threshold(*COLLECTOR)
     uvloop.run(_main(settings))
     return 0
 

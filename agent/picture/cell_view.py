@@ -3,10 +3,9 @@
 A cell's detail was written by another node, of another version or in bad faith: what has not the form that readers rely on is left out.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import lru_cache
-from io import BytesIO
 from math import isfinite
 from typing import Any, NamedTuple
 
@@ -123,21 +122,6 @@ def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
         "state": row.state.value,
         "nodes": {node: cell_json(shown, seq(node, row.kind, row.id)) for node, shown in row.nodes.items()},
     }
-
-
-def joined(head: bytes, items: Iterable[bytes], tail: bytes) -> bytes:
-    """The items of a JSON array between what stands before and behind them.
-
-    They are gathered in one buffer: with a second one of megabytes malloc gives both back to the system, and new pages cost more than all.
-    """
-    buffer, comma = BytesIO(), b""
-    buffer.write(head)
-    for item in items:
-        buffer.write(comma)
-        buffer.write(item)
-        comma = b","
-    buffer.write(tail)
-    return buffer.getvalue()
 
 
 def lasting(seconds: float) -> str:

@@ -3,13 +3,15 @@
 import asyncio
 import time
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from typing import Any, TypeVar
 
 import msgspec
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.picture.cell_view import cell_json, iso, joined
+from agent.picture.cell_view import cell_json, iso
+from agent.picture.shared_answer import joined
 from agent.reports.judged import judgement
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.cells.multipath_map import MapDetail
@@ -29,14 +31,14 @@ _PASSES = 4
 
 
 async def status_body(node: Node) -> bytes:
-    """The cluster as this node sees it at the moment of the return. A LUN is encoded once for as long as only its ages change."""
+    """The cluster as this node sees it at one moment of the call. A LUN is encoded once for as long as only its ages change."""
     await _encode_in_turns(node)
     picture = node.picture
     texts = [picture.lun_texts.get(wwid) or _encode(node, row) for wwid, row in picture.rows(MULTIPATH_MAP).items()]
     age = {name: msgspec.json.encode(_rounded(picture.host_age_seconds(name))) for name in picture.node_names()}
     ages = {names: tuple(age[name] for name in names) for names in {names for _, names in texts}}
     head, tail = msgspec.json.encode(_document(node, [msgspec.Raw(_GAP)])).split(_GAP)
-    return joined(head, (text % ages[names] for text, names in texts), tail)
+    return await joined(head, (text % ages[names] for text, names in texts), tail)
 
 
 async def _encode_in_turns(node: Node) -> None:
@@ -59,8 +61,14 @@ async def _encode_in_turns(node: Node) -> None:
 def _encode(node: Node, row: Row) -> tuple[bytes, tuple[str, ...]]:
     """A LUN's JSON as a format with a place for each age, and whose ages these are."""
     text = msgspec.json.encode(_lun(node, row, lambda _: msgspec.Raw(_GAP)))
-    found = node.picture.lun_texts[row.id] = (text.replace(b"%", b"%%").replace(_GAP, b"%b"), tuple(row.nodes))
+    found = node.picture.lun_texts[row.id] = (text.replace(b"%", b"%%").replace(_GAP, b"%b"), _shared(tuple(row.nodes)))
     return found
+
+
+@lru_cache(maxsize=64)
+def _shared(names: tuple[str, ...]) -> tuple[str, ...]:
+    """Most LUNs are on the same nodes: one object stands for them."""
+    return names
 
 
 def _document(node: Node, luns: list[Any]) -> dict[str, Any]:

@@ -6,7 +6,9 @@ all, they would change how the paths of all other LUNs are ranked; so the hint n
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import compress
 
+from apply.by_key import ByKey
 from apply.config.model import Lun, Model
 from apply.config.sightings import Array, Hosts
 from apply.options.problems import Problem
@@ -28,14 +30,21 @@ _POLICY_DETECTED_SINCE = (0, 9, 6)
 
 def ignored(model: Model, hosts: Hosts) -> Iterator[Problem]:
     """The options of LUNs that have no effect, as far as this node knows their arrays."""
-    for lun in model.luns.values():
-        own = [keyword for keyword in _SAID_BY_ALUA if keyword in lun.options and not means_detected(keyword, lun.options[keyword])]
-        array = hosts.array_of(lun.wwid) if own and lun.enabled else None
+    chosen = _chosen(model.luns)
+    for wwid in sorted(compress(chosen, chosen.values())):
+        lun, own, array = model.luns[wwid], chosen[wwid], hosts.array_of(wwid)
         if array is not None:
             detected = detects(model, array, lun.options)
             for keyword in own:
                 if keyword in detected:
                     yield _problem(lun, array, keyword, holding_out(hosts) if keyword == "path_grouping_policy" else "")
+
+
+@ByKey
+def _chosen(lun: Lun) -> tuple[str, ...]:
+    """The options that are detected, and for which an enabled LUN chooses something else."""
+    own = (keyword for keyword in _SAID_BY_ALUA if keyword in lun.options and not means_detected(keyword, lun.options[keyword]))
+    return tuple(own) if lun.enabled else ()
 
 
 def means_detected(keyword: str, value: str) -> bool:

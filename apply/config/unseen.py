@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from apply.by_key import once_for_the_same
 from apply.config.lun_names import nearest
 from apply.config.model import Model
 from apply.config.sightings import Hosts
@@ -40,7 +41,7 @@ def nobody_sees(before: Document, after: Document, hosts: Hosts) -> Iterator[Pro
 
 def mistyped(model: Model, hosts: Hosts) -> Iterator[Problem]:
     """Warnings of stored LUNs under another notation of a WWID, or under a part of one, which no node sees for that reason."""
-    found = {wwid: told for wwid, lun in model.luns.items() if lun.enabled and ((told := meaning(wwid)).fault or wwid not in told.wwids)}
+    found = {wwid: meaning(wwid) for wwid in _odd(model.enabled)}
     seen = hosts.seen() if found else None
     if seen is None:
         return
@@ -51,3 +52,8 @@ def mistyped(model: Model, hosts: Hosts) -> Iterator[Problem]:
         message = f"LUN {wwid}: no disk has this as its WWID{f': {told.fault}' if told.fault else ''}"
         add = f"it means {' or '.join(meant)}: add it under that, and" if meant else "add the LUN that is meant, and"
         yield Problem(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
+
+
+@once_for_the_same
+def _odd(wwids: frozenset[str]) -> list[str]:
+    return sorted(wwid for wwid in wwids if (told := meaning(wwid)).fault or wwid not in told.wwids)

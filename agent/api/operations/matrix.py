@@ -11,9 +11,9 @@ from starlette.responses import Response
 from agent.api.requests import etag, flag, whole
 from agent.api.routes import Operation, ParameterKind, Query
 from agent.node import Node
-from agent.picture.cell_view import joined
 from agent.picture.lun_names import lun_names
 from agent.picture.picture import KINDS
+from agent.picture.shared_answer import joined
 from store.errors import UsageError
 from store.health.matrix import CellState, RollUp
 from store.limits import limit
@@ -48,7 +48,7 @@ async def get_matrix(node: Node, request: Request) -> Response:
     }
     head = msgspec.json.encode({"version": version, "kinds": list(KINDS), "next": following, "reporters": reporters, **changes})
     rows = picture.brief_rows(keys) if flag(request, "brief") else picture.encoded_rows(keys)
-    body = joined(head[:-1] + b',"resources":[', rows, b"]}")
+    body = await joined(head[:-1] + b',"resources":[', rows, b"]}")
     return Response(body, 200, etag(version), "application/json")
 
 

@@ -6,7 +6,7 @@ from itertools import count
 
 import pytest
 
-from agent.picture.shared_answer import SharedAnswer
+from agent.picture.shared_answer import BYTES_A_TURN, SharedAnswer, joined
 
 pytestmark = pytest.mark.anyio
 
@@ -43,3 +43,23 @@ async def test_one_who_gives_up_holds_nobody_up_and_who_is_alone_does_not_wait(m
     first.cancel()
     async with asyncio.timeout(10):
         assert (await second, await shared.get(make)) == (b"1", b"2")
+
+
+async def test_who_asks_while_an_answer_is_made_gets_the_next() -> None:
+    shared, make, late = SharedAnswer(lambda: 0.0), Maker(), []
+
+    async def slowly() -> bytes:
+        late.append(asyncio.create_task(shared.get(make)))
+        await asyncio.sleep(0)
+        return await make()
+
+    assert (await shared.get(slowly), await late[0]) == (b"1", b"2")
+
+
+async def test_others_have_their_turn_while_a_large_answer_is_joined() -> None:
+    items, turns = [b"1" * BYTES_A_TURN] * 5, 0
+    joining = asyncio.create_task(joined(b"[", items, b"]"))
+    while not joining.done():
+        turns += 1
+        await asyncio.sleep(0)
+    assert turns >= 5 and joining.result() == b"[" + b",".join(items) + b"]"

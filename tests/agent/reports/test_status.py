@@ -157,6 +157,7 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Reporter.FRESH)
     ages: dict[str, float | None] = {}
     monkeypatch.setattr("agent.picture.picture.AT_ONCE", 2)
+    monkeypatch.setattr("agent.picture.shared_answer.BYTES_A_TURN", 1000)
     monkeypatch.setattr(Picture, "age_seconds", lambda _, name: ages[name])
     monkeypatch.setattr(node.engine, "published_reporter", word.get)
     for _ in range(80):
