@@ -86,9 +86,11 @@ class Database:
         with self._connection.begin():
             self._position = next_position(self._connection)
         row = upsert(health)
-        self._save_stream = row.on_conflict_do_update(
+        row = row.on_conflict_do_update(
             index_elements=[health.c.node], set_={"stream": row.excluded.stream, "saved_at": row.excluded.saved_at}
         )
+        self._save_stream = str(row.compile(self._connection))
+        self._drop_stream = str(delete(health).filter_by(node=bindparam("node")).compile(self._connection))
         row = upsert(records)
         row = row.on_conflict_do_update(index_elements=[records.c.kind, records.c.id], set_={"value": row.excluded.value})
         self._put_record = str(row.compile(self._connection))
@@ -153,7 +155,7 @@ class Database:
 
     async def save_streams(self, streams: Mapping[str, bytes], gone: Iterable[str], saved_at: float) -> None:
         """Write health rows and drop those of nodes that are gone; survives a crash of the process, perhaps not of the host."""
-        rows = [{"node": node, "stream": blob, "saved_at": saved_at} for node, blob in streams.items()]
+        rows = [(node, blob, saved_at) for node, blob in streams.items()]
         await self._run(self._save_streams, rows, tuple(gone))
 
     async def put_meta(self, values: Mapping[str, bytes]) -> None:
@@ -284,12 +286,10 @@ class Database:
         with self._connection.begin():
             return [(row.cursor, row.at, row.body) for row in self._connection.execute(query)]
 
-    def _save_streams(self, rows: list[dict[str, Any]], gone: tuple[str, ...]) -> None:
+    def _save_streams(self, rows: list[tuple[str, bytes, float]], gone: tuple[str, ...]) -> None:
         with self._relaxed():
-            if rows:
-                self._connection.execute(self._save_stream, rows)
-            if gone:
-                self._connection.execute(delete(health).where(health.c.node.in_(gone)))
+            self._driver.executemany(self._save_stream, rows)
+            self._driver.executemany(self._drop_stream, [(node,) for node in gone])
 
     def _write(self, statement: Any, rows: list[dict[str, Any]]) -> None:
         with self._connection.begin():
