@@ -148,6 +148,11 @@ class Liveness:
         watch = self._watched.get(name)
         return None if watch is None or watch.direct_ms < 0 else now_ms - watch.direct_ms
 
+    def pinged_ago_ms(self, name: str, now_ms: int) -> int:
+        """How long ago the member was to be pinged last; very long if never or not followed."""
+        watch = self._watched.get(name)
+        return now_ms - (-(10**9) if watch is None else watch.pinged_ms)
+
     def link_up(self, name: str) -> None:
         """The connection to the member stands (again)."""
         if (watch := self._watched.get(name)) is not None:

@@ -33,6 +33,10 @@ JUDGE_MS = 450
 ANSWER_WITHIN_MS = 5_000
 PROBE_WAIT_MS = 250
 """Who probes in vain for so long tells when it last heard the member: its silence may be much shorter than the asker thinks."""
+ANY_ANSWER = 0
+"""The nonce of a ping to which any message is answer enough."""
+CROSSED_MS = 50
+"""Shorter than lies between two pings to a member that is pressed."""
 _QUESTIONS = 256
 
 
@@ -157,7 +161,9 @@ class Vitals:
             self._fresh[node] = carrier
 
     def ping(self, peer: Peer, ping: Ping, now_ms: int) -> None:
-        self._state.send((peer.key,), Pong(ping.nonce))
+        """Answer, unless it wants a sign of life alone, and one has just left: two that miss each other mostly do so at the same tick."""
+        if ping.nonce != ANY_ANSWER or self.liveness.pinged_ago_ms(peer.name, now_ms) > CROSSED_MS:
+            self._state.send((peer.key,), Pong(ping.nonce))
 
     def pong(self, peer: Peer, pong: Pong, now_ms: int) -> None:
         asked = self._probing.pop(pong.nonce, None)
@@ -223,10 +229,8 @@ class Vitals:
         state = self._state
         self.liveness.patient = self.liveness.uneasy and self._mesh.leans_on_beats
         questions = self.liveness.tick(now_ms)
-        for name in questions.ping:
-            peer = self._mesh.by_name.get(name)
-            if peer is not None and peer.up:
-                state.send((peer.key,), Ping(next(state.nonces)))
+        if questions.ping:
+            state.send([peer.key for peer in map(self._mesh.by_name.get, questions.ping) if peer is not None and peer.up], Ping(ANY_ANSWER))
         for name in questions.probe:
             helpers = [p.key for p in self._mesh.open if p.name != name]
             chosen = state.random.sample(helpers, min(PROBES, len(helpers)))

@@ -22,7 +22,7 @@ from store.limits import limit
 
 QUIET_BYTES = 16 * 1024
 """A connection with more unread than this is looked at again and again, any other only when the kernel tells that something came."""
-PROMPT_LOOKS = 4
+PROMPT_LOOKS = 16
 """So many arrivals in one interval are looked at at once: that costs less than waking up for them later."""
 SWEEP_SECONDS = 5.0
 """All are looked at so often: the kernel may not tell of one whose send buffer is full, of answers to ZMTP PINGs."""

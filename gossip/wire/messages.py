@@ -144,10 +144,10 @@ class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
 
 
 class Ping(Message, frozen=True, array_like=True):
-    """Asks for a pong with the same nonce."""
+    """Asks for a pong with the same nonce; with 0, for any sign of life."""
 
     CLASS = 4
-    ANSWER = "PONG"
+    ANSWER = "PONG; not 0 within 50 ms after an own PING to the sender"
 
     nonce: _Count
 

@@ -9,7 +9,19 @@ import pytest
 from gossip.events import LocalSnapshot, Publish
 from gossip.mesh.liveness import OFFLINE_AFTER_MS, PING_AFTER_MS, SUSPECT_AFTER_MS, Opinion
 from gossip.mesh.view import PULL_SUFFICES
-from gossip.mesh.vitals import ANSWER_WITHIN_MS, BEAT_MS, HUGE, HUGE_BEAT_MS, LARGE_BEAT_MS, PROBES, SPREAD_MS, SPREAD_TO, STALE_MS
+from gossip.mesh.vitals import (
+    ANSWER_WITHIN_MS,
+    ANY_ANSWER,
+    BEAT_MS,
+    CROSSED_MS,
+    HUGE,
+    HUGE_BEAT_MS,
+    LARGE_BEAT_MS,
+    PROBES,
+    SPREAD_MS,
+    SPREAD_TO,
+    STALE_MS,
+)
 from gossip.wire.messages import Alive, Beat, Delta, Ping, Pong, Probe
 from store.health.cells import Cell
 from store.health.matrix import Reporter
@@ -213,6 +225,17 @@ def test_a_ping_is_answered(parts: Make) -> None:
     p = parts("n2")
     p.vitals.ping(p.open("n2"), Ping(7), p.now)
     assert p.sent(Pong) == [(("n2",), Pong(7))]
+
+
+@pytest.mark.parametrize(("nonce", "later_ms", "answered"), [(ANY_ANSWER, 0, False), (ANY_ANSWER, CROSSED_MS + 1, True), (7, 0, True)])
+def test_a_ping_that_crosses_our_own_needs_no_pong(parts: Make, nonce: int, later_ms: int, answered: bool) -> None:
+    p = parts("n2")
+    peer = p.open("n2")
+    p.vitals.heard("n2", p.now, direct=True)
+    pass_time(p, 2_000)
+    assert p.sent(Ping) == [(("n2",), Ping(ANY_ANSWER))]
+    p.vitals.ping(peer, Ping(nonce), p.now + later_ms)
+    assert p.sent(Pong) == [(("n2",), Pong(nonce))] * answered
 
 
 def test_a_silent_member_is_pinged_and_then_asked_after_at_three_others(parts: Make) -> None:
