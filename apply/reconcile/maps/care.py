@@ -82,7 +82,7 @@ class MapCare:
         self._waiting = frozenset(attempt.queueing)
         try:
             owed, live = await self._load(), self._daemon.last or attempt.before
-            if self._before is not None and not (owed or attempt.force or self._daemon.told) and await self._is_unharmed(live):
+            if self._before is not None and not (owed or attempt.force) and await self._is_unharmed(attempt.before, live):
                 self._before = None
             if owed or self._before is not None or attempt.force:
                 live = await self._daemon.read()
@@ -96,8 +96,10 @@ class MapCare:
         notes = [ApplyError(MAP_DIFFERS, f"map {live.names[wwid]}: {what}", wwid=wwid) for wwid, what in sorted(found.items())]
         return notes, frozenset(found)
 
-    async def _is_unharmed(self, live: Live) -> bool:
-        """Whether every map is there as before the `reconfigure`, under its name and in order."""
+    async def _is_unharmed(self, first: Live, live: Live) -> bool:
+        """Whether `live` is certainly from after the `reconfigure`, and has every map as before it, under its name and in order."""
+        if self._daemon.told or live.config == first.config:  # it may have been idle because it had not begun
+            return False
         before, views = self._before or {}, await self._views(live)
         named = all(wwid in before and wwid in views and before[wwid].map.name == views[wwid].map.name for wwid in differing(before, views))
         return named and all(self._in_order(views).values())

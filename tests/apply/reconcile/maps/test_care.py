@@ -356,3 +356,21 @@ async def test_the_maps_are_read_once_more_only_if_one_is_not_in_order(host: Hos
     assert host.acts == ["reconfigure"] and host.asked.count("show maps json") == 2
     await host.converge(Lun(OURS, alias="other", options={"no_path_retry": "5"}))
     assert host.asked.count("show maps json") > 2
+
+
+async def test_a_reading_from_before_the_reconfigure_says_nothing_of_the_maps(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An option that goes is not missed by the read-back, and the daemon may be idle because it has not begun."""
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    ask = host.ask
+
+    async def late(command: str) -> str:
+        if command == "reconfigure" and not host.acts:
+            host.asked.append("put off")
+            return "ok"
+        if command == "show daemon" and host.asked.count("show maps json") == 2 and host.acts == ["put off"]:
+            await host.reconfigure()
+        return await ask(command)
+
+    monkeypatch.setattr(host, "ask", late)
+    await host.converge(Lun(OURS))
+    assert host.asked.count("show maps json") > 2 and "queue_if_no_path" not in await host.features(OURS)
