@@ -74,6 +74,8 @@ class PeerSizes:
                 if known.get(wwid, _NOTHING) != learned:
                     luns = dict(known) if luns is known else luns
                     luns[wwid] = learned
+                    if learned == _NOTHING:
+                        del luns[wwid]
         return entries, luns
 
 

@@ -239,7 +239,7 @@ class MultipathSettings:
         metadata=_about(
             Whole(100, 3_600_000),
             "How often multipathd is asked for its maps when nothing has announced a change, in milliseconds.",
-            "Lower shows a quiet loss sooner and costs the daemon work.",
+            "Lower shows a quiet loss sooner and costs the daemon work. From 1000 on, a poll may come up to half a second sooner.",
         ),
     )
     debounce_ms: int = field(

@@ -134,7 +134,9 @@ def _counted_up_anew(attempt: Attempt, live: Live, paths: HostPaths) -> dict[str
         return {}
     bound, elsewhere = bound_names(paths.read_bindings()), named_by(paths.files_of_others().values())
     kept = names_in(attempt.desired.rendered.main.text()).keys() | names_kept(attempt.desired.rendered.files).keys()
-    return {wwid: name for wwid, name in live.names.items() if bound.get(wwid) != name and wwid not in elsewhere and wwid not in kept}
+    return {
+        wwid: name for wwid, name in sorted(live.names.items()) if bound.get(wwid) != name and wwid not in elsewhere and wwid not in kept
+    }
 
 
 def allows_by_itself(paths: HostPaths) -> bool:
