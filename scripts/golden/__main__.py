@@ -98,7 +98,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["alerts"] | ["alerts", _]:
             files(directory, {"alerts-1": alert_files})
         case ["health"] | ["health", _]:
-            files(directory, {"health-rows-1": health_row_files})
+            files(directory, {"health-1": health_row_files})
         case ["notes"] | ["notes", _]:
             files(directory, {NOTES: note_files})
         case ["trust"] | ["trust", _]:

@@ -152,6 +152,6 @@ def test_a_golden_file_is_never_made_anew(tmp_path: Path, capsys: pytest.Capture
 
 
 def test_the_two_rows_of_a_node_s_health() -> None:
-    whole, since = ((DIRECTORY / "health-rows-1" / name).read_bytes() for name in ("whole.row", "since.row"))
+    whole, since = ((DIRECTORY / "health-1" / name).read_bytes() for name in ("whole.row", "since.row"))
     assert [cell.state for cell in decode_stream(whole, 0).cells()] == ["healthy", "healthy"]
     assert [(cell.state, cell.detail) for cell in decode_stream(whole, 0, since).cells()] == [("healthy", {}), ("failed", {"alias": "b"})]
