@@ -106,3 +106,11 @@ def test_a_look_after_others_finds_what_a_first_one_does(steps: list[tuple[int, 
         )
         asked, anew = ({"n2": stream}, ["n2"] if heard else [], EVERYWHERE if expected else {}), PeerSizes()
         assert (sizes.look(*asked), sizes.priorities) == (anew.look(*asked), anew.priorities)
+
+
+def test_a_peer_that_knows_a_priority_and_no_path_yet_is_not_compared_with() -> None:
+    own = OwnStream("n2", bytes(16), 1, lambda _: b"s", 0)
+    own.report([Cell(MULTIPATH_MAP, "361", "healthy", (), {"baseline": [], "priority": 50})], 0)
+    sizes = PeerSizes()
+    assert sizes.look({"n2": own.stream}, {"n2"}, {"361": ExpectedNodes(frozenset({"n2"}), "explicit")}) == {}
+    assert sizes.priorities == {}
