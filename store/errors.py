@@ -7,6 +7,7 @@ PathmeshError            something a person can act on: one line, a stable code,
 """
 
 from collections.abc import Sequence
+from typing import Self
 
 from store.codes.entry import Code
 
@@ -39,6 +40,15 @@ class PathmeshError(Exception):
         self.message = message
         self.code = code
         self.hint = hint or _advice(code)
+
+    def detached(self) -> Self:
+        """A copy without traceback and cause: to keep, and to raise what was kept.
+
+        An error in a variable of a frame that it went through keeps all that those frames hold, until the collector comes.
+        """
+        copy = type(self).__new__(type(self), *self.args)
+        vars(copy).update(vars(self))
+        return copy
 
 
 class UsageError(PathmeshError):

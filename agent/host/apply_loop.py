@@ -268,7 +268,7 @@ class ApplyLoop:
             try:
                 version = await self._tools_version()
             except MultipathdError as error:
-                fault = error
+                fault = error.detached()
         return Desired(
             digest=config.apply_digest,
             rendered=await asyncio.to_thread(render, model, digest=config.apply_digest, tools_version=version),

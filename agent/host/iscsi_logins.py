@@ -109,7 +109,7 @@ class IscsiLogins:
         except UnavailableError as fault:
             if entry.fault is None or entry.fault.code != fault.code:
                 log.warning("not logged in", target=target, portal=portal, interface=interface, code=fault.code, why=fault.message)
-            entry.fault = fault
+            entry.fault = fault.detached()
         else:
             entry.fault = None
             log.info("logged in", target=target, portal=portal, interface=interface)

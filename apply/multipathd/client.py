@@ -165,11 +165,11 @@ class Conversation:
             try:
                 return await self._once(command, request, deadline)
             except DaemonTimeout as error:
-                failure = error
+                failure = error.detached()
             except CommandFailed as error:
                 if not command.startswith("show "):
                     raise
-                failure = error
+                failure = error.detached()
             except TimeoutError:
                 failure = DaemonTimeout(f"multipathd did not answer `{command}` within {self._timeout:g} s ({self._socket})")
             except OSError:
@@ -178,7 +178,7 @@ class Conversation:
                 deadline = self._loop.time() + self._timeout
             elif self._loop.time() >= deadline:
                 break
-        raise failure
+        raise failure.detached()
 
     async def _once(self, command: str, request: bytes, deadline: float) -> str:
         try:

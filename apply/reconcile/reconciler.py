@@ -254,13 +254,13 @@ class Reconciler:
         """What was rendered may not be what these tools take, so it is neither compared nor written."""
         if isinstance(fault, NotInstalled):
             return await self._without_tools(attempt, fault)
-        raise fault
+        raise fault.detached()
 
     async def _without_tools(self, attempt: Attempt, error: NotInstalled) -> ApplyOutcome:
         """No package. With an empty configuration what is left of ours goes without a daemon; else it is a fault if it matters here."""
         if not attempt.desired.empty:
             if attempt.desired.needed:
-                raise error
+                raise error.detached()
             attempt.notes.append(told(error))
             return finished(attempt, ApplyState.NOT_APPLICABLE, [], self._clock())
         await self._steps.guard(attempt)

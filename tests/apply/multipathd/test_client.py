@@ -1,6 +1,7 @@
 """The socket client, against well-behaved and hostile servers."""
 
 import asyncio
+import gc
 import os
 import socket
 import struct
@@ -8,8 +9,9 @@ import sys
 import threading
 import time
 import uuid
+import weakref
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -347,3 +349,17 @@ async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_
             with pytest.raises(DaemonDown, match="is stopped"):
                 await daemon.ask("c")
     assert requests == [b"a\0", b"b\0"]
+
+
+@pytest.mark.parametrize("answer", [b"timeout\n\0", b"fail\n\0"])
+async def test_a_failed_question_keeps_nothing_alive(tmp_path: Path, answer: bytes) -> None:
+    async with server(tmp_path / "sock", sends(frame(answer))):
+        gc.disable()
+        try:
+            with client(tmp_path).conversation() as conversation, suppress(MultipathdError):
+                await conversation.ask("show maps json")
+            left = weakref.ref(conversation)
+            del conversation
+            assert left() is None
+        finally:
+            gc.enable()
