@@ -3,6 +3,7 @@
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable
+from operator import attrgetter
 from typing import NamedTuple
 
 from gossip.sync.shares import fill, share_of
@@ -13,6 +14,7 @@ from store.replica.members import registered
 from store.replica.replica import Admission, Replica
 
 BATCH_BYTES = 4 * 1024 * 1024
+_dot = attrgetter("dot")
 
 
 class _Held(NamedTuple):
@@ -72,7 +74,7 @@ class Intake:
     @property
     def lacks(self) -> bool:
         """Whether edits of others came and are not committed yet."""
-        return bool(self._held or (self.in_flight and any(signed.dot not in self._made for signed in self.in_flight)))
+        return bool(self._held or (self.in_flight and not self._made.issuperset(map(_dot, self.in_flight))))
 
     @property
     def own_pending(self) -> Counter[Actor]:
@@ -201,7 +203,7 @@ class Intake:
 
     def landed(self) -> None:
         """The batch in flight is durable."""
-        self._made.difference_update(signed.dot for signed in self.in_flight)
+        self._made.difference_update(map(_dot, self.in_flight))
         self.in_flight = ()
 
     def failed(self) -> tuple[SignedEdit, ...]:

@@ -41,6 +41,8 @@ def covers(vector: Vector, dot: Dot) -> bool:
 
 def dominates(left: Vector, right: Vector) -> bool:
     """Whether `left` has seen all that `right` has seen (equal vectors dominate each other)."""
+    if left == right:  # as with an edit of a calm cluster
+        return True
     for actor, counter in right.items():  # noqa: SIM110 - asked several times for each edit; a generator takes twice as long
         if left.get(actor, 0) < counter:
             return False

@@ -87,10 +87,7 @@ class SignedEdit(msgspec.Struct, frozen=True):
     raw: bytes
     body: bytes
     signature: bytes
-
-    @property
-    def dot(self) -> Dot:
-        return self.edit.dot
+    dot: Dot
 
 
 _encoder = msgspec.msgpack.Encoder()
@@ -130,7 +127,7 @@ def decode_edit(raw: bytes) -> SignedEdit:
     if edit.lamport > sum(edit.context.values()) + 1:
         # Each edit adds at most one to the greatest number it has seen. Without this bound one edit could use up all numbers.
         raise EditError("an edit with a lamport number that its context cannot have led to")
-    return SignedEdit(edit, raw, body, signature)
+    return SignedEdit(edit, raw, body, signature, edit.dot)
 
 
 def _follows(edit: Edit) -> bool:

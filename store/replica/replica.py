@@ -152,19 +152,20 @@ class Replica:
         """
         edit = signed.edit
         ahead = self.fold.clock if clock is None else clock
-        if covers(ahead, edit.dot):
+        if covers(ahead, signed.dot):
             return Admission.DUPLICATE
         if not dominates(ahead, edit.context):
             return Admission.WAIT
         first = self._founder(signed)
         author = self._authors.of(edit) or first
         if author is not None:
-            if not self._authors.plain(edit) and not self.fold.deliverable(edit):
+            plain = self._authors.plain(edit)
+            if not plain and not self.fold.deliverable(edit):
                 return Admission.WAIT  # what it is judged by is not counted yet
-            within = self._authors.may(edit) if first is None else first.role is Role.ADMIN
+            within = (plain or self._authors.may(edit)) if first is None else first.role is Role.ADMIN
             tolerated = within or (author.role is not Role.OBSERVER and self._authors.excess(edit) < limit("void_edits"))
             if tolerated and (signer == author.signing_key or self.verify(author.signing_key, signed.body, signed.signature)):
-                return Admission.READY if self.proves(signed) else Admission.REFUSED
+                return Admission.READY if plain or self.proves(signed) else Admission.REFUSED
         # What it has seen may be on its way to the disk, and its author's admission with it.
         return Admission.REFUSED if self.fold.deliverable(edit) else Admission.WAIT
 
