@@ -9,21 +9,22 @@ The image at the start of the process is exact: the repeated run does the same, 
 restart at that moment: the engine starts in the next epoch on what the node held, its connections are put back at once, and what it was
 just waiting for (answers, pieces of health, edits held back) is not known to it. Health of other nodes is in an image as far as it fits.
 
-Inputs are kept as they are or smaller (`gossip.recorded_events`), without a copy, and encoded when somebody asks for the recording. No
+Inputs are kept as they are or smaller (`gossip.recorded_events`), and encoded at a tick, when nothing waits for that (`gossip.tape`). No
 secret is kept; the signatures that this node made are, as without its key they cannot be made again.
 """
 
 import hashlib
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from gossip.engine import Engine
-from gossip.events import Effect, Event
+from gossip.events import Effect, Event, Tick
 from gossip.recorded_events import Health, reduced, restored
 from gossip.state import Identity
+from gossip.tape import Input, Tape
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import MessageReceived, PeerUp
@@ -41,7 +42,7 @@ if TYPE_CHECKING:
 VERSION = 1
 _MAGIC = "pathmesh-recording"
 _INPUT_BYTES = 200
-"""What an input takes in memory beside its own bytes."""
+"""The most that an input takes in memory beside its own bytes."""
 _HEALTH_PART = 8
 """The part of the bound that health may take, in an image and in one input."""
 _GAP_MS = 10_000
@@ -152,15 +153,9 @@ def _tag(body: bytes) -> bytes:
     return hashlib.sha256(body).digest()[:_TAG_BYTES]
 
 
-class _Input(msgspec.Struct, frozen=True, array_like=True):
-    at_ms: int
-    kind: str
-    body: msgspec.Raw
-
-
 class _Written(msgspec.Struct, frozen=True, array_like=True):
     image: Image
-    inputs: list[_Input]
+    inputs: list[Input]
 
 
 class _File(msgspec.Struct, frozen=True, array_like=True):
@@ -172,7 +167,7 @@ class _File(msgspec.Struct, frozen=True, array_like=True):
 @dataclass(slots=True)
 class _Segment:
     image: Image
-    inputs: list[tuple[int, Any]] = field(default_factory=list)
+    inputs: Tape = field(default_factory=Tape)
     signatures: dict[bytes, bytes] = field(default_factory=dict)
     start_ms: int | None = None
     bytes: int = 0
@@ -216,6 +211,8 @@ class Recording:
             self.begin(*renewed)
             segment = self._segments[-1]
         self._keep(segment, event, now_ms)
+        if isinstance(event, Tick):
+            segment.inputs.tidy()
 
     def signing(self, sign: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
         """The function, which from now on also notes the signatures that it makes."""
@@ -236,7 +233,7 @@ class Recording:
         segments = [
             _Written(
                 msgspec.structs.replace(segment.image, signatures=segment.signatures, start_ms=segment.start_ms),
-                [_Input(at_ms, type(event).__name__, msgspec.Raw(msgspec.msgpack.encode(event))) for at_ms, event in segment.inputs],
+                segment.inputs.read(),
             )
             for segment in self._segments
         ]
@@ -244,7 +241,7 @@ class Recording:
 
     def _keep(self, segment: _Segment, event: Event, now_ms: int) -> None:
         kept, size = reduced(event, segment.health, self._largest_health)
-        segment.inputs.append((now_ms, kept))
+        segment.inputs.append(now_ms, kept, size + _INPUT_BYTES)
         segment.bytes += size + _INPUT_BYTES
 
 
@@ -261,6 +258,6 @@ def load(data: bytes) -> list[tuple[Image, list[tuple[int, Event]]]]:
         raise RecordingError(f"not a recording: {fault}") from None
 
 
-def _events(inputs: Iterable[_Input]) -> list[tuple[int, Event]]:
+def _events(inputs: Iterable[Input]) -> list[tuple[int, Event]]:
     health: Health = {}
     return [(given.at_ms, restored(given.kind, given.body, health)) for given in inputs]
