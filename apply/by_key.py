@@ -1,7 +1,8 @@
 """What follows from large mappings, worked out only where they are not what they were last time. Pure."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import wraps
+from itertools import compress
 from typing import Generic, TypeVar, TypeVarTuple
 
 from store.document import differing
@@ -29,6 +30,11 @@ class ByKey(Generic[Value, Result]):
                     del results[key]
             self._last = (dict(values), results)
         return results
+
+
+def found_in(results: Mapping[str, object]) -> Iterator[str]:
+    """The keys whose result is true, or not empty. Mostly they are few of thousands, so Python takes no step for each."""
+    return compress(results, results.values())
 
 
 def once_for_the_same(work: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:

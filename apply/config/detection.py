@@ -6,9 +6,8 @@ all, they would change how the paths of all other LUNs are ranked; so the hint n
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from itertools import compress
 
-from apply.by_key import ByKey
+from apply.by_key import ByKey, found_in
 from apply.config.model import Lun, Model
 from apply.config.sightings import Array, Hosts
 from apply.options.problems import Problem
@@ -31,7 +30,7 @@ _POLICY_DETECTED_SINCE = (0, 9, 6)
 def ignored(model: Model, hosts: Hosts) -> Iterator[Problem]:
     """The options of LUNs that have no effect, as far as this node knows their arrays."""
     chosen = _chosen(model.luns)
-    for wwid in sorted(compress(chosen, chosen.values())):
+    for wwid in sorted(found_in(chosen)):
         lun, own, array = model.luns[wwid], chosen[wwid], hosts.array_of(wwid)
         if array is not None:
             detected = detects(model, array, lun.options)

@@ -12,11 +12,10 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
-from itertools import compress
 from pathlib import PurePath
 from types import MappingProxyType
 
-from apply.by_key import ByKey
+from apply.by_key import ByKey, found_in
 from apply.config.model import Lun, Model
 from apply.config.placing import Placed, place
 from apply.files.header import body, headed, is_ours
@@ -119,7 +118,7 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
     found = sections(model.luns)
     luns.update(found if len(model.enabled) == len(found) else {wwid: section for wwid, section in found.items() if section})
     problems = left_out(model.luns)
-    skipped.extend(problem for wwid in sorted(compress(problems, problems.values())) for problem in problems[wwid])
+    skipped.extend(problem for wwid in sorted(found_in(problems)) for problem in problems[wwid])
     return MainFile(defaults, luns, placed.overrides)
 
 

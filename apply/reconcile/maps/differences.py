@@ -4,9 +4,8 @@ Pure. What multipathd changes by itself is no difference: retries that ran out, 
 """
 
 from collections.abc import Iterator, Mapping
-from itertools import compress
 
-from apply.by_key import ByKey
+from apply.by_key import ByKey, found_in
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, is_usable, path_classes
 from apply.multipathd.topology import QUEUE, Live, Map
@@ -26,7 +25,7 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
     """
     blocks, left, found = live.luns, _left_queueing(live.maps), {}
     compared = _compared(main.luns)
-    for wwid in {*compress(compared, compared.values()), *filter(main.luns.__contains__, compress(left, left.values()))}:
+    for wwid in {*found_in(compared), *filter(main.luns.__contains__, found_in(left))}:
         wanted, each = main.luns[wwid], live.maps.get(wwid)
         if each is None or each.dm_st == "suspend" or not each.path_groups:
             continue

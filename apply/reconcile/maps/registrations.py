@@ -5,11 +5,10 @@ after would be two hosts to the array: the node is fenced from its own disk, or 
 """
 
 from collections.abc import Awaitable, Callable, Mapping
-from itertools import compress
 from types import MappingProxyType
 from typing import NamedTuple
 
-from apply.by_key import ByKey
+from apply.by_key import ByKey, found_in
 from apply.files.main_file import MainFile
 from apply.health.outcome import ApplyError
 from apply.multipathd.client import CommandFailed
@@ -39,7 +38,7 @@ async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[A
     """An error for each map whose key our files would change, and that is registered, or of which multipathd does not say."""
     printed, defaults = live.luns, live.config.merged("defaults").get(_KEY)
     errors, keyed = [], _keyed(printed)
-    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, compress(keyed, keyed.values()))):
+    for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, found_in(keyed))):
         found, ours, present = live.maps[wwid], after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)
         if before.of(wwid) == ours or not present or same_value(_KEY, ours or "", present):
             continue

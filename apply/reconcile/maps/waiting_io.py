@@ -6,9 +6,8 @@ With no path left, `reconfigure` may make the table of a map anew, and then with
 
 from collections.abc import Mapping
 from dataclasses import replace
-from itertools import compress
 
-from apply.by_key import ByKey
+from apply.by_key import ByKey, found_in
 from apply.files.main_file import MainFile
 from apply.health.classify import SERVING, has_path, path_classes
 from apply.health.outcome import ApplyError
@@ -33,7 +32,7 @@ def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool,
     overrides set the option no longer. What a map does counts, not what our file says: the array's own value may have gone before that.
     """
     found, waited_for = {}, _waited_for(live.maps)
-    for wwid in compress(waited_for, waited_for.values()):
+    for wwid in found_in(waited_for):
         each = live.maps[wwid]
         before = present.options_of(wwid).get(_OPTION)
         goes = before is not None or overrides_lose or (writes and each.queueing == "-")
