@@ -43,7 +43,7 @@ class Tape:
         self._loose_bytes += size
 
     def tidy(self) -> None:
-        """Encode the newest, if that is worth it. Without memory for that, or with a text that is no UTF-8, they stay as they are."""
+        """Encode the newest, if that is worth it. Without memory for that, or with what msgpack cannot hold, they stay as they are."""
         if self._loose_bytes < LOOSE_BYTES:
             return
         self._loose_bytes = 0
@@ -51,7 +51,7 @@ class Tape:
             data = b"".join(map(_encoder.encode, self._loose))
             if (end := self._encoded.tell() + len(data)) > len(self._encoded):
                 self._encoded.resize(end + GROWTH_BYTES)
-        except (UnicodeEncodeError, OSError):
+        except (UnicodeEncodeError, OverflowError, MemoryError, OSError):
             return
         self._encoded.write(data)
         self._count += len(self._loose)

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from gossip.events import RebaseFailed
+from gossip.events import EpochSet, RebaseFailed
 from gossip.tape import GROWTH_BYTES, LOOSE_BYTES, Input, Tape
 from gossip.wire.transport import MessageReceived
 
@@ -36,9 +36,10 @@ def test_what_is_encoded_is_not_held() -> None:
     assert sys.getrefcount(body) == holders
 
 
-def test_a_text_that_is_no_utf8_troubles_only_who_reads() -> None:
+@pytest.mark.parametrize(("event", "fault"), [(RebaseFailed("/srv/\udcff: no room"), UnicodeEncodeError), (EpochSet(2**64), OverflowError)])
+def test_what_cannot_be_encoded_troubles_only_who_reads(event: object, fault: type[Exception]) -> None:
     tape = Tape()
-    tape.append(0, RebaseFailed("/srv/\udcff: no room"), LOOSE_BYTES)
+    tape.append(0, event, LOOSE_BYTES)
     tape.tidy()
-    with pytest.raises(UnicodeEncodeError):
+    with pytest.raises(fault):
         tape.read()
