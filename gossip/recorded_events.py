@@ -110,7 +110,7 @@ def reduced(event: Event, health: Health, largest_health: int) -> tuple[Any, int
 
 
 def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
-    """The event that this was kept of; ValueError or KeyError if it is damaged. `health` as for `reduced`."""
+    """The event that this was kept of; MsgspecError, ValueError or KeyError if it is damaged. `health` as for `reduced`."""
     kept = msgspec.msgpack.decode(body, type=_KINDS[kind])
     match kept:
         case _Health():

@@ -254,7 +254,7 @@ def load(data: bytes) -> list[tuple[Image, list[tuple[int, Event]]]]:
         return [(segment.image, _events(segment.inputs)) for segment in found.segments]
     except RecordingError:
         raise
-    except (ValueError, KeyError, TypeError, RecursionError) as fault:
+    except (msgspec.MsgspecError, ValueError, KeyError, TypeError, RecursionError) as fault:
         raise RecordingError(f"not a recording: {fault}") from None
 
 
