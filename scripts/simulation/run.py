@@ -14,11 +14,11 @@ from scripts.simulation.checks.sometimes import observed
 from scripts.simulation.faults import FAULTS
 from scripts.simulation.users import MEMBERSHIP, USERS, raise_level
 from scripts.simulation.world import seams
-from scripts.simulation.world.machine import Machine
+from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.trace import Trace
 from scripts.simulation.world.world import SMALL, Action, World
-from store.replica.level import FIRST, LEVEL
+from store.replica.level import FIRST
 from store.replica.members import Role
 
 HUGE = 256
@@ -106,7 +106,7 @@ def simulate(plan: Plan) -> Outcome:
         world = World(plan.seed, plan.nodes, trace=trace, roles=mix.roles)
         world.collect_edits = mix.collect_edits
         for machine in list(world.machines.values())[: mix.old]:
-            machine.speaks = random.randrange(FIRST, LEVEL)
+            machine.speaks = random.randrange(FIRST, PROTOCOL_LEVEL)
         check = Checker(world)
         gc.collect()
         gc.disable()  # next to nothing in a run is garbage in cycles, and looking for it takes a fifth of the time

@@ -4,13 +4,13 @@ from collections.abc import Callable
 from random import Random
 
 from scripts.simulation.world import forge
-from scripts.simulation.world.machine import Machine
+from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.sections import KEYS, some_value
 from scripts.simulation.world.world import Action, World
 from store.document import Options
 from store.replica.edits import RESOLVE
 from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
+from store.replica.level import LEVEL_KEY, level_value
 from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 
 MAPS = ("36000", "36001", "36002", "36003")
@@ -83,11 +83,11 @@ def resolve(world: World, random: Random) -> bool:
 
 def upgrade(world: World, random: Random) -> bool:
     """A node of an older version gets a later program, and starts again."""
-    old = [m for m in world.machines.values() if m.speaks < LEVEL and not m.gone]
+    old = [m for m in world.machines.values() if m.speaks < PROTOCOL_LEVEL and not m.gone]
     if not old:
         return False
     machine = random.choice(old)
-    machine.speaks = random.choice((machine.speaks + 1, LEVEL))
+    machine.speaks = random.choice((machine.speaks + 1, PROTOCOL_LEVEL))
     if machine.engine is not None and not machine.paused:
         world.crash(machine)
         world.start(machine)
@@ -96,7 +96,7 @@ def upgrade(world: World, random: Random) -> bool:
 
 def raise_level(world: World, random: Random) -> bool:
     """An admin raises the feature level, which needs that all members speak it."""
-    level = min((m.speaks for m in world.machines.values() if not m.gone), default=LEVEL)
+    level = min((m.speaks for m in world.machines.values() if not m.gone), default=PROTOCOL_LEVEL)
     admins = [m for m in world.admins if m.running.replica.fold.level < level]
     if not admins:
         return False

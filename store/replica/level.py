@@ -24,7 +24,9 @@ VALUES_STAY = 2
 TRUST = 3
 """From this level on what ended members write falls (`store.replica.trust`), keys change (`store.replica.succession`), and a member's own
 registration has a size limit."""
-LEVEL = 3
+RECHECK_WWID = 4
+"""From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures."""
+LEVEL = 4
 """The highest level that this version speaks. What each level brought has a name above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST, RESOLVE: FIRST, LATE: FIRST}

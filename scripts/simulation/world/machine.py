@@ -9,8 +9,11 @@ from gossip.events import Alarm, Commit, Event, Rebase, Rejected
 from scripts.simulation.world.disk import Copy, Disk, Guard
 from scripts.simulation.world.network import Frame, Link
 from store.replica.clocks import Dot
-from store.replica.level import LEVEL
+from store.replica.level import TRUST
 from store.replica.members import Member
+
+PROTOCOL_LEVEL = TRUST
+"""The last feature level that changed the protocol. The simulator runs nothing that later levels change."""
 
 
 @dataclass(slots=True)
@@ -49,7 +52,7 @@ class Machine:
     slow_until: int = -1
     version_shift: int = 0
     """It speaks protocol versions that are so much greater."""
-    speaks: int = LEVEL
+    speaks: int = PROTOCOL_LEVEL
     """The greatest feature level that its program knows."""
     condition: dict[str, str] = field(default_factory=dict)
     """The state of each map on the host."""
