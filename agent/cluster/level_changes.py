@@ -8,6 +8,7 @@ from agent.picture.picture import Picture
 from apply.config.defaults_reach import remarks_on_defaults
 from apply.config.effects import Effect, effects, named
 from apply.config.placing import place
+from apply.config.recheck_wwid import level_remarks
 from apply.config.sightings import Hosts
 from apply.options.problems import Problem
 from store.codes.entry import Severity
@@ -43,7 +44,7 @@ def level_changes(wanted: int, fold: Fold, picture: Picture, hosts: Hosts) -> Le
     known = {*remarks_on_defaults(before, hosts)}
     remarks = [problem for problem in remarks_on_defaults(after, hosts) if problem not in known]
     left = place(after, after.defaults).luns.keys() - place(before, before.defaults).luns.keys()
-    return LevelChanges(luns, more, fold.moved_by(wanted), (*remarks, *_others(left)))
+    return LevelChanges(luns, more, fold.moved_by(wanted), (*remarks, *_others(left), *level_remarks(before, after, hosts)))
 
 
 def _others(gone: set[str]) -> list[Problem]:

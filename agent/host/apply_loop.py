@@ -2,7 +2,8 @@
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -60,9 +61,13 @@ class ApplyLoop:
         knowledge: Knowledge,
         *,
         tools_version: Callable[[], Awaitable[Version | None]],
+        host_files: Callable[[], Collection[str]],
         retell: Callable[[ConfigView], None],
     ) -> None:
-        """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for."""
+        """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for.
+
+        `host_files()` reads the multipath configuration files that Pathmesh does not manage. It is called in a worker thread.
+        """
         self._retell = retell
         self._state = state
         self._reconciler = reconciler
@@ -73,6 +78,7 @@ class ApplyLoop:
         self._engine = engine
         self._knowledge = knowledge
         self._tools_version = tools_version
+        self._host_files = host_files
         self._backoff = Backoff()
         self._applied: asyncio.Future[None] | None = None
         self._force = False
@@ -269,16 +275,18 @@ class ApplyLoop:
                 version = await self._tools_version()
             except MultipathdError as error:
                 fault = error.detached()
+        host_files = await asyncio.to_thread(self._host_files)
+        for_host = partial(render, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
         return Desired(
             digest=config.apply_digest,
-            rendered=await asyncio.to_thread(render, model, digest=config.apply_digest, tools_version=version),
+            rendered=await asyncio.to_thread(for_host),
             allow_list=model.enabled,
             may_remove=await self._knowledge.suffices(config, told=told),
             kept=_kept(config),
             empty=model.empty,
             needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
             fault=fault,
-            rendering=lambda kept: render(model, digest=config.apply_digest, tools_version=version, kept=kept),
+            rendering=lambda kept: for_host(kept=kept),
         )
 
 

@@ -127,6 +127,7 @@ class Host:
             engine,
             self._knowledge,
             tools_version=self._polling.collector.tools_version,
+            host_files=self.host_files,
             retell=self._polling.retell,
         )
 
@@ -202,11 +203,17 @@ class Host:
         """Whom this node does not hear or reach, as it is told to others."""
         return self._polling.reach
 
+    def host_files(self) -> tuple[str, ...]:
+        """Read the texts of this host's multipath configuration files that Pathmesh does not manage."""
+        return tuple(self._paths.files_of_others().values())
+
     async def render(self) -> dict[str, Any]:
         """This node's files as an apply would leave them, the difference to what is there, and what else it would do to this host."""
         config = await self._applying.wanted() or self._picture.config
         found, version = await self._applying.preview(), self._polling.collector.facts.version
-        rendered = render(config.model, digest=config.apply_digest, tools_version=version, kept=found.kept_names)
+        rendered = render(
+            config.model, digest=config.apply_digest, tools_version=version, kept=found.kept_names, host_files=self.host_files()
+        )
         rendered = keeping_overrides(rendered, found.overrides)
         current = DropIns(self._paths.conf_dir, self._paths.kept_dir).present()
         stay = {name: current[name] for name in found.standing & current.keys() & rendered.files.keys()}

@@ -11,6 +11,7 @@ from agent.picture.cell_view import lasting
 from agent.picture.reach import in_words, read_reach
 from agent.picture.skew import MOST_SECONDS
 from agent.reports.judged import judgement
+from apply.config import recheck_wwid
 from gossip.mesh.liveness import Opinion
 from gossip.mesh.peers import Peer
 from gossip.runner import boottime_ms
@@ -28,6 +29,7 @@ from store.codes.files import FILE_LIMIT
 from store.codes.finding import About, Finding, finding
 from store.codes.host import CLOCK_SKEW
 from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS
+from store.codes.settings import RECHECK_WWID_OFF
 from store.errors import PathmeshError, UsageError, listed
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
 
@@ -48,6 +50,14 @@ def diagnose(node: Node) -> list[Finding]:
     judged = [each for each in found_by_all if name in each.nodes or not each.nodes or _is_of(each, shared)]
     found = [*judged, *_connections(node), *_storage(node), *_clocks(node), *_settings(node)]
     return sorted(found, key=lambda each: _GRAVITY.index(each.severity))
+
+
+def recommendations(node: Node) -> list[Finding]:
+    """Return advice for this node. It is separate from the findings, because any finding makes `pathmesh doctor` exit with status 1."""
+    live = node.picture.multipathd
+    if live is not None and recheck_wwid.is_recommended(node.picture.config.model, live.config, node.host.host_files()):
+        return [finding(RECHECK_WWID_OFF)]
+    return []
 
 
 def _is_of(found: Finding, shared: Collection[str]) -> bool:

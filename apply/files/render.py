@@ -1,5 +1,7 @@
 """From a model to the drop-in files of /etc/multipath/conf.d, byte for byte the same on every node with the same tools.
 
+The one exception is the `recheck_wwid` default, which is left out on a host whose own files set that keyword.
+
 There is no time, host name or other local fact in them, so that an unchanged configuration is an unchanged file. The digest
 in the header changes with every edit, also with one that means nothing to multipathd: compare `body` to tell these apart. A file on a
 host keeps the header with which its content came.
@@ -16,6 +18,7 @@ from pathlib import PurePath
 from types import MappingProxyType
 
 from apply.by_key import ByKey, found_in
+from apply.config import recheck_wwid
 from apply.config.model import Lun, Model
 from apply.config.placing import Placed, place
 from apply.files.header import body, headed, is_ours
@@ -61,24 +64,29 @@ class Rendered:
     with_overrides: "Callable[[str], Rendered] | None" = field(default=None, compare=False)
 
 
-def render(model: Model, *, digest: str, tools_version: Version | None, kept: Mapping[str, str] = _NOTHING) -> Rendered:
+def render(
+    model: Model, *, digest: str, tools_version: Version | None, kept: Mapping[str, str] = _NOTHING, host_files: Collection[str] = ()
+) -> Rendered:
     """The files that a node should have.
 
     `digest` names what they were made from. `tools_version` is the multipath-tools release of the node, by which options are
     left out or spelled otherwise; without it everything is written as the newest release takes it. `kept` are names of maps by WWID that
     stay though the LUN is configured no more, with its exception from blacklists; of a LUN that is configured it says nothing.
+    `host_files` are the texts of the multipath configuration files on the node that Pathmesh does not manage.
     """
     if model.empty and not kept:
         return Rendered({}, ())
     skipped: list[Problem] = []
     main = _main(model, tools_version, skipped, kept)
+    if recheck_wwid.gets_default(model, tools_version, host_files):
+        main = replace(main, defaults={**main.defaults, recheck_wwid.KEYWORD: "yes"})
     files = {MAIN: _file(headed(main.text(), digest), _holds_key(model))}
     if model.overrides:
         text = model.overrides if model.overrides.endswith("\n") else model.overrides + "\n"
         files[OVERRIDES] = _file(headed(text, digest), "reservation_key" in text)
 
     def with_overrides(other: str) -> Rendered:
-        return render(replace(model, overrides=other), digest=digest, tools_version=tools_version, kept=kept)
+        return render(replace(model, overrides=other), digest=digest, tools_version=tools_version, kept=kept, host_files=host_files)
 
     return Rendered(files, tuple(skipped), main, read(model.overrides), with_overrides if model.overrides_faulty else None)
 

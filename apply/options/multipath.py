@@ -193,8 +193,8 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         Option(
             "recheck-wwid",
             YesNo(),
-            "no",
-            "a path that comes back must still have its WWID; yes guards against a LUN that was exchanged",
+            "",
+            "verify the WWID of a failed path before it is used again, on the whole host; the default is yes from feature level 4 on",
             since=(0, 8, 6),
         ),
         Option("log-checker-err", Choice(("once", "always")), "always", "whether each failed check of a path is logged, or the first"),

@@ -79,6 +79,7 @@ _FINDINGS = """
 `findings` in `GET /v1/status`, `/v1/doctor` and `/v1/luns/{wwid}` are what somebody should act on, worst first: `code` (see
 [codes](codes.md)), `severity`, `message`, `hint`, `about` (`cluster`, `node`, `lun`, `storage` or `subsystem`), `ids` (the WWIDs, storages
 or NQNs that it is about) and `nodes` (where it is so). [Situations](situations.md) has examples. `cluster_state` follows from the same.
+`/v1/doctor` can also contain `recommendations`, which have the same fields and require no action.
 
 Of a node that is not heard now `daemon` and `apply.state` are `unknown`; `last` has what both were.
 """

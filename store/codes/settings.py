@@ -49,6 +49,22 @@ ALL_PORTS = SETTINGS.code(
     "a time-out holds for all remote ports of a host, also for those of the disk that it boots from",
     "eine Frist gilt für alle entfernten Ports eines Hosts, auch für die der Platte, von der er startet",
 )
+RECHECK_WWID_OFF = SETTINGS.code(
+    "recheck-wwid-off",
+    INFO,
+    "recheck-wwid is disabled: if the array gives a LUN's number to another disk, queued writes can land on that disk",
+    "recheck-wwid ist ausgeschaltet: vergibt das Array die Nummer einer LUN an eine andere Platte, können wartende Schreibzugriffe "
+    "auf dieser Platte landen",
+    "Run `pathmesh defaults set recheck-wwid=yes` on any node, or raise the feature level to 4, where it is the default. "
+    "The setting applies to all maps of a host",
+)
+RECHECK_WWID_DEFAULT = SETTINGS.code(
+    "recheck-wwid-default",
+    INFO,
+    "feature level 4 enables recheck-wwid for all maps of every host, unless the configuration or the host's own files set it",
+    "Funktionsstufe 4 schaltet recheck-wwid für alle Maps jedes Hosts ein, sofern die Konfiguration oder die eigenen Dateien des Hosts "
+    "es nicht festlegen",
+)
 LUN_NOT_SEEN = SETTINGS.code(
     "lun-not-seen",
     WARNING,

@@ -25,7 +25,7 @@ TRUST = 3
 """From this level on what ended members write falls (`store.replica.trust`), keys change (`store.replica.succession`), and a member's own
 registration has a size limit."""
 RECHECK_WWID = 4
-"""From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures."""
+"""From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures: see `apply.config.recheck_wwid`."""
 LEVEL = 4
 """The highest level that this version speaks. What each level brought has a name above."""
 LEVEL_KEY = "cluster/level"
@@ -62,7 +62,7 @@ def read_level(value: Options | None) -> int:
 
 def rendering(level: int) -> int:
     """The level that brought the way in which a configuration is rendered at this one."""
-    return SETTINGS_REACH_LUNS if level >= SETTINGS_REACH_LUNS else FIRST
+    return max(brought for brought in (FIRST, SETTINGS_REACH_LUNS, RECHECK_WWID) if brought <= max(level, FIRST))
 
 
 def not_speaking(level: int, spoken: Mapping[str, int | None]) -> tuple[str, ...]:

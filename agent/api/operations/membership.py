@@ -12,7 +12,7 @@ from agent.api.routes import DRY, DRY_REASON, Access, Operation, ParameterKind, 
 from agent.cluster.admins import admins
 from agent.node import Node
 from agent.picture.reach import reach_document, read_reach
-from agent.reports.doctor import diagnose
+from agent.reports.doctor import diagnose, recommendations
 from gossip.runner import boottime_ms
 from store.health.cells import GOSSIP_REACH
 
@@ -120,7 +120,9 @@ async def put_level(node: Node, request: Request) -> Response:
 
 async def get_doctor(node: Node, _: Request) -> Response:
     """What is wrong here, worst first; nothing is no news."""
-    return json_response({"node": node.birth.name, "findings": [finding.json() for finding in diagnose(node)]})
+    body = {"node": node.birth.name, "findings": [finding.json() for finding in diagnose(node)]}
+    advice = [finding.json() for finding in recommendations(node)]
+    return json_response({**body, "recommendations": advice} if advice else body)
 
 
 W = Access.WRITE

@@ -33,6 +33,7 @@ def doctor(console: Console) -> None:
         console.lines(line for finding in findings for line in _lines(console, finding))
         if not findings:
             console.say(f"nothing is wrong on {body['node']}")
+        console.lines(line for advice in body.get("recommendations") or () for line in _lines(console, advice))
     if findings:
         exits(FAILED)
 

@@ -39,7 +39,7 @@ class Loop(ApplyLoop):
 
         super().__init__(
             HostState("n1", MultipathSettings(debounce_ms=0)), reconciler, records, clock, picture, engine, knowledge,
-            retell=lambda _config: None, tools_version=version,
+            retell=lambda _config: None, tools_version=version, host_files=tuple,
         )  # fmt: skip
 
     async def _desired(self, config: Any, *, told: bool) -> Any:

@@ -87,3 +87,9 @@ def test_a_level_that_renders_otherwise_moves_the_digest_of_what_hosts_have(scri
     assert first.digest == second.digest and [config.model.level for config in levels] == [1, 2, 3]
     assert first.apply_digest == apply_digest(first.digest, first.overrides_digest), "as it was released"
     assert second.apply_digest not in ("", first.apply_digest) and third.apply_digest == second.apply_digest
+
+
+def test_level_4_has_its_own_apply_digest_and_level_3_keeps_the_released_one(scribe: Any) -> None:
+    third, fourth = (view(scribe, *edits_of(scribe, {f"wwid/{A}": {}}, {LEVEL_KEY: level_value(n)})) for n in (3, 4))
+    assert third.apply_digest == apply_digest(third.digest, third.overrides_digest, 2)
+    assert fourth.digest == third.digest and fourth.apply_digest == apply_digest(third.digest, third.overrides_digest, 4)

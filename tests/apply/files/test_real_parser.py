@@ -128,13 +128,22 @@ def test_every_option_of_defaults_with_every_edge_of_its_values(column: int, lev
     judged(build({"defaults": options, f"wwid/{wwid(1)}": {}}, {}, level))
 
 
+@pytest.mark.parametrize(("own", "expected"), [("", "yes"), ("recheck_wwid no", "no"), ("recheck_wwid 0", "no"), ("recheck_wwid x", "yes")])
+def test_the_recheck_wwid_default_yields_to_a_file_of_the_host(own: str, expected: str) -> None:
+    text = f"defaults {{\n\t{own}\n}}\n"
+    rendered = render(build({f"wwid/{wwid(1)}": {}}, {}, 4), digest="d", tools_version=dropin.version(), host_files=[text])
+    verdict = dropin.check({"conf.d/10-own.conf": text.encode(), f"conf.d/{MAIN}": rendered.files[MAIN].content})
+    assert not [warning for warning in verdict.warnings if MAIN in warning]
+    assert read(verdict.effective).merged("defaults")["recheck_wwid"] == expected
+
+
 def sections(options: Mapping[str, Option]) -> st.SearchStrategy[dict[str, str]]:
     drawn = {name: values(option.type) for name, option in options.items() if name != "alias"}
     return st.fixed_dictionaries({}, optional=drawn)
 
 
 @settings(max_examples=25, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
-@given(sections(OFFERED[Scope.DEFAULTS]), st.lists(sections(OFFERED[Scope.WWID]), max_size=6), st.sampled_from([1, 2]))
+@given(sections(OFFERED[Scope.DEFAULTS]), st.lists(sections(OFFERED[Scope.WWID]), max_size=6), st.sampled_from([1, 2, 4]))
 def test_any_configuration(defaults: dict[str, str], luns: list[dict[str, str]], level: int) -> None:
     document = {f"wwid/{wwid(number)}": {"alias": f"lun{number}", **options} for number, options in enumerate(luns)}
     judged(build({**document, "defaults": {**defaults, "verbosity": "1"}}, {}, level))

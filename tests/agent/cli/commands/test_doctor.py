@@ -29,6 +29,13 @@ def test_findings_are_status_1(run: Run, fake_agent: Any) -> None:
     assert run("doctor", "-o", "tsv").stdout.splitlines()[0] == "severity\tcode\tmessage\thint"
 
 
+def test_a_recommendation_is_printed_and_keeps_status_0(run: Run, fake_agent: Any) -> None:
+    advice = {"code": "recheck-wwid-off", "severity": "info", "message": "it is disabled", "hint": "enable it"}
+    fake_agent.answers["/v1/doctor"] = {"node": "n1", "findings": [], "recommendations": [advice]}
+    result = run("doctor")
+    assert (result.exit_code, result.stdout.splitlines()) == (0, ["info: recheck-wwid-off: it is disabled", "  hint: enable it"])
+
+
 def test_without_an_agent_the_files_are_checked(tmp_path: Path) -> None:
     config = tmp_path / "pathmesh.toml"
     config.write_text(f'[node]\nstate_dir = "{tmp_path}/state"\nkeys_dir = "{tmp_path}/keys"\n[api]\nsocket = "{tmp_path}/api.sock"\n')
