@@ -262,6 +262,7 @@ _HANDLERS: Mapping[str, Handler] = {
     "reinstate path": _outcome(lambda d, p: d.reinstate_path(p["path"])),
     "remove path": _remove_path,
     "add path": lambda d, p: d.add_path(p["path"]) + "\n",
+    "add map": _outcome(lambda d, p: d.add_map(p["map"])),
     "remove map": _outcome(lambda d, p: d.remove_map(p["map"])),
     "reload map": _outcome(lambda d, p: d.reload_map(p["map"])),
     "resize map": _outcome(lambda d, p: d.resize_map(p["map"])),

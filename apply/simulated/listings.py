@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TypeVar
 
 from apply.simulated.conf_model import Config
-from apply.simulated.lun_file import SECTOR_BYTES, UNDEFINED
+from apply.simulated.lun_file import UNDEFINED
 from apply.simulated.maps import Map, Path, remaining
 
 NO_VALUE = "##"
@@ -137,7 +137,7 @@ class Listing:
             "c": ("checker", lambda p: (p.checker if p.map else None) or "(null)"),
             "C": ("next_check", self._next_check),
             "p": ("pri", lambda p: str(p.prio)),
-            "S": ("size", lambda p: size_text(p.lun.size_bytes // SECTOR_BYTES)),
+            "S": ("size", lambda p: size_text(p.sectors)),
             "z": ("serial", lambda p: p.lun.serial),
             "M": ("marginal_st", _marginal),
             "m": ("multipath", lambda p: p.map.name if p.map else "[orphan]"),
@@ -240,7 +240,7 @@ def _checker_state(path: Path) -> str:
 
 
 def _marginal(path: Path) -> str:
-    return "marginal" if path.spec.marginal else "normal"
+    return "marginal" if path.marginal else "normal"
 
 
 def _hcil(path: Path) -> str:

@@ -67,6 +67,8 @@ class LunPath:
     state: PathState
     prio: int
     marginal: bool
+    size_bytes: int | None = None
+    """The size that this path reports, if it is not the LUN's: the path was not rescanned yet, or the LUN is unmapped (0)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +152,7 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
 _LUN_FIELDS = ("wwid", "vendor", "product", "rev", "serial", "size_bytes", "hwhandler", "open", "removed", "path")
 _PATH_FIELDS = (
     "dev", "dev_t", "hcil", "host_wwnn", "host_wwpn", "target_wwnn", "target_wwpn", "host_adapter", "lun_hex", "protocol", "state",
-    "prio", "marginal",
+    "prio", "marginal", "size_bytes",
 )  # fmt: skip
 
 
@@ -169,6 +171,9 @@ class _Table:
     def error(self, name: str, problem: str, hint: str = "") -> UsageError:
         place = f"{self._place}.{name}" if self._place else name
         return UsageError(f"{self._file}: {place}: {problem}", code="luns-invalid", hint=hint)
+
+    def has(self, name: str) -> bool:
+        return name in self._raw
 
     def tables(self, name: str) -> list[Any]:
         raw = self._raw.get(name, [])
@@ -247,6 +252,7 @@ def _path(table: _Table, lun: int, index: int, hwhandler: str) -> LunPath:
         state=state,
         prio=table.integer("prio", usual_prio, -1, 2**31 - 1),
         marginal=table.boolean("marginal"),
+        size_bytes=table.integer("size_bytes", None, 0, 2**63 - SECTOR_BYTES, SECTOR_BYTES) if table.has("size_bytes") else None,
     )
 
 

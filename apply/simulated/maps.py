@@ -24,7 +24,7 @@ _FEATURE_RANGES = {"pg_init_retries": (1, 50), "pg_init_delay_msecs": (0, 60000)
 class Path:
     """One path device. `failures` is the kernel's count since the map's table was loaded."""
 
-    __slots__ = ("checker", "failures", "lun", "map", "prio_known", "spec", "state")
+    __slots__ = ("checker", "failures", "lun", "map", "marginal", "prio_known", "spec", "state")
 
     def __init__(self, lun: Lun, spec: LunPath, state: PathState) -> None:
         self.lun = lun
@@ -34,6 +34,11 @@ class Path:
         self.failures = 0
         self.checker: str | None = None
         self.prio_known = True
+        self.marginal = spec.marginal
+
+    @property
+    def sectors(self) -> int:
+        return (self.lun.size_bytes if self.spec.size_bytes is None else self.spec.size_bytes) // SECTOR_BYTES
 
     @property
     def usable(self) -> bool:
@@ -67,7 +72,7 @@ class Group:
 
     @property
     def marginal(self) -> bool:
-        return all(p.spec.marginal for p in self.paths)
+        return all(p.marginal for p in self.paths)
 
 
 @dataclass(slots=True)
@@ -114,6 +119,8 @@ class Map:
     sets_failed_apart: bool = False
     registered: bool = False
     """With its reservation key, as somebody told the daemon; keys themselves are not played."""
+    rejected: bool = False
+    """Whether the last `reconfigure` rejected the map but could not remove it. Its `multipath` section is then ignored."""
 
     @property
     def paths(self) -> list[Path]:
@@ -195,8 +202,13 @@ def name_accepted(name: str) -> bool:
     return 0 < len(name.encode("utf-8", "surrogateescape")) <= NAME_BYTES
 
 
-def sectors(lun: Lun) -> int:
-    return lun.size_bytes // SECTOR_BYTES
+def common_sectors(paths: Sequence[Path]) -> int | None:
+    """Return the size on which the paths agree, or None if they differ. Paths of size 0 are ignored, unless all have that size.
+
+    Of several LUNs that share a WWID only the first is considered, so that tests can merge different disks into one map.
+    """
+    sizes = {path.sectors for path in paths if path.lun is paths[0].lun} - {0}
+    return None if len(sizes) > 1 else max(sizes, default=0)
 
 
 def remaining(due: float, now: float) -> int:

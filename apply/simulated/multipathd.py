@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path as FilePath
 
 from apply.simulated import allow_list, bindings, conf_parser, transitions
-from apply.simulated.conf_model import Config, build, without_duplicate_aliases
+from apply.simulated.conf_model import Config, MapOptions, build, without_duplicate_aliases
 from apply.simulated.lun_file import Lun, LunFile, LunPath, PathState
 from apply.simulated.maps import (
     CHECKERS,
@@ -20,9 +20,9 @@ from apply.simulated.maps import (
     Group,
     Map,
     Path,
+    common_sectors,
     group_paths,
     name_accepted,
-    sectors,
     table_accepted,
 )
 from apply.simulated.releases import Release
@@ -47,6 +47,7 @@ class Daemon:
         self._clock = clock
         self._faulted: set[str] = set()
         self._deleted: set[str] = set()
+        self._left_out: set[str] = set()  # paths that appeared with another size than their map
         self._held: set[str] = set()
         self._unwritten: dict[str, None] = {}
         self._minors: set[int] = set()
@@ -112,6 +113,8 @@ class Daemon:
         regrouped: dict[str, Map] = {}
         for dev, path in self.paths.items():
             prio = path.prio
+            if visible[dev][1].marginal != path.spec.marginal:
+                path.marginal = not path.spec.marginal
             path.lun, path.spec = visible[dev]
             m = path.map
             if m and path.prio != prio and (m.options.policy, m.options.failback) == ("group_by_prio", "immediate"):
@@ -119,7 +122,8 @@ class Daemon:
         self._notice(self.paths.values())
         for m in regrouped.values():
             transitions.load(m, self._members(m))
-        self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths})
+        self._left_out.intersection_update(visible)
+        self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths and dev not in self._left_out})
 
     def _visible(self) -> Visible:
         """The paths that discovery would find now, in its order: present, not deleted by hand, not blacklisted."""
@@ -201,7 +205,13 @@ class Daemon:
         """Path devices appeared: they join their maps, and LUNs that may become maps do."""
         arrivals: dict[str, list[Path]] = {}
         for dev, (lun, spec) in new.items():
-            path = self.paths[dev] = Path(lun, spec, self._state(spec))
+            path = Path(lun, spec, self._state(spec))
+            m = self.maps.get(lun.wwid)
+            if m is not None and path.sectors not in (0, m.sectors) and all(p.lun is lun for p in m.paths):
+                self._left_out.add(dev)
+                continue
+            self._left_out.discard(dev)
+            self.paths[dev] = path
             self._choose_path_options(path)
             arrivals.setdefault(lun.wwid, []).append(path)
         allowed = self._allowed() if arrivals else frozenset()
@@ -255,6 +265,9 @@ class Daemon:
             if wwid in self._held:
                 log.warning("%s: map in use, unable to flush devmap", m.name)
                 self.maps[wwid] = m
+                if common_sectors(members.get(wwid, ())) is None:
+                    m.options = replace(m.options, no_path_retry="undef")
+                    m.rejected, m.queueing, m.recovery = True, False, None
             else:
                 self._remove(m)
         self._remember(self.maps)
@@ -274,9 +287,12 @@ class Daemon:
     def _rediscover(self) -> None:
         """Make the list of paths anew in the order of discovery; the kernel's tables keep the paths that are still there."""
         old, self.paths = self.paths, {}
+        self._left_out.clear()
         for dev, (lun, spec) in self._visible().items():
             path = old.get(dev) or Path(lun, spec, self._state(spec))
             self._choose_path_options(path)
+            if dev in old and self.release.forgets_marginal:
+                path.marginal = False
             if self.config.checks_paths:
                 path.state = self._state(spec)
             self.paths[dev] = path
@@ -287,6 +303,7 @@ class Daemon:
             m.action = ""
             m.queueing_disabled = False
             m.failback_due = None
+            m.recovery = None
 
     def _choose_path_options(self, path: Path) -> None:
         options = self.config.for_path(path.lun)
@@ -304,13 +321,14 @@ class Daemon:
         if name in names:
             log.warning('%s: can\'t use alias "%s" used by %s, falling back to WWID', wwid, name, names[name])
             name = wwid
-        if name in self._names or not name_accepted(name) or not table_accepted(options):
+        size = common_sectors(paths)
+        if not size or name in self._names or not name_accepted(name) or not table_accepted(options):
             log.warning("%s: failed to create the map %r", wwid, name)
             return None
         minor = next(n for n in range(len(self._minors) + 1) if n not in self._minors)
         self._minors.add(minor)
         self._names[name] = wwid
-        m = Map(wwid, name, minor, options, sectors(lun), action="create", sets_failed_apart=self.release.sets_failed_apart)
+        m = Map(wwid, name, minor, options, size, action="create", sets_failed_apart=self.release.sets_failed_apart)
         m.queueing = m.retry == "queue" or m.retry.isdigit()
         transitions.load(m, paths)
         transitions.apply_retry(m, self.now, self.config.polling_interval)
@@ -318,6 +336,11 @@ class Daemon:
 
     def _change(self, m: Map, paths: list[Path], names: Mapping[str, str]) -> Map | None:
         """Bring an existing map in line: rename and reload as needed; nothing if that was refused, so that the map is to go."""
+        size = common_sectors(paths)
+        if size is None:
+            log.warning("%s: paths of different sizes, removing map", m.wwid)
+            return None
+        m.rejected = False
         lun = paths[0].lun
         options = self.config.for_map(lun)
         name = self._wanted_name(lun)
@@ -336,7 +359,7 @@ class Daemon:
             transitions.apply_retry(m, self.now, self.config.polling_interval)
             return m
         m.options = options
-        m.sectors = sectors(lun)
+        m.sectors = size or m.sectors
         transitions.adopt(m, group_paths(options.policy, paths, failed_apart=m.sets_failed_apart))
         queue = m.queueing if m.retry == "undef" else m.retry == "queue" or m.retry.isdigit()
         if self.release.loads_dead_maps and not m.usable:
@@ -421,7 +444,14 @@ class Daemon:
             self._plug({dev: known})
         elif path.map is None:
             self._join(path.lun.wwid, [path], self._allowed())
-        return "ok"
+        return "fail" if dev in self._left_out else "ok"
+
+    def add_map(self, wwid: str) -> bool:
+        """Create the map of a LUN from its paths, whether or not the allow-list contains it."""
+        members = [p for p in self.paths.values() if p.lun.wwid == wwid]
+        if members and wwid not in self.maps:
+            self._join(wwid, members, frozenset({wwid}))
+        return wwid in self.maps
 
     def remove_map(self, name: str) -> bool:
         m = self.find_map(name)
@@ -435,7 +465,7 @@ class Daemon:
         m = self.find_map(name)
         if m is None or not m.groups:
             return False
-        m.options = self.config.for_map(m.paths[0].lun)
+        m.options = self._options_of(m)
         m.queueing_disabled = False
         m.queueing = m.retry == "queue" or m.retry.isdigit()
         transitions.load(m, self._members(m))
@@ -446,11 +476,19 @@ class Daemon:
         m = self.find_map(name)
         if m is None or not m.groups:
             return False
-        size = sectors(m.paths[0].lun)
+        size = common_sectors(m.paths)
+        if not size:
+            return False
         if size != m.sectors:
             m.sectors = size
+            if m.rejected:
+                return self.reload_map(name)
             transitions.load(m, self._members(m))
         return True
+
+    def _options_of(self, m: Map) -> MapOptions:
+        lun = m.paths[0].lun
+        return self.config.for_map(replace(lun, wwid="") if m.rejected else lun)
 
     def set_queueing(self, name: str | None, *, enabled: bool) -> bool:
         """Switch queueing of one map or of all: off by hand, or back to what the configuration says."""

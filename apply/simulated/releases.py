@@ -38,6 +38,11 @@ class Release:
         return self.number is not None and self.number >= (0, 9, 6)
 
     @property
+    def forgets_marginal(self) -> bool:
+        """`reconfigure` puts marginal paths back into use."""
+        return self.number is not None
+
+    @property
     def sets_failed_apart(self) -> bool:
         """A table that is built while a path has failed gives it a group of its own, in which it stays when it is back."""
         return self.number is not None
