@@ -16,7 +16,8 @@ from apply.cells.node_facts import NodeFacts
 from apply.cells.storage import PROXMOX_PREFIX, ProxmoxFound, ProxmoxStorages
 from apply.config.model import Lun
 from apply.host.zfs_pools import imported_pools, pools_on
-from apply.volumes.proxmox import Sight, fares, is_one, is_wanted, named_lun
+from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.volumes.proxmox import Sight, fares, is_one, is_wanted, named_lun, never_seen, nodes_needing_luns
 from store.codes.host import STORAGE_CFG_OLD
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, not_seen
@@ -93,16 +94,28 @@ class ProxmoxLoop:
                 continue
             name = PROXMOX_PREFIX + storage.id
             elsewhere = self._elsewhere(name) if is_one(storage) else {}
-            known = {named_lun(storage, model), *self._luns.get(name, ())}.union(*elsewhere.values())
+            known = {named_lun(storage, model), *self._remembered(storage, sight)}.union(*elsewhere.values())
             known = {wwid for wwid in known if wwid in model.luns and self._may_have(model.luns[wwid])}
             if fare := fares(storage, model, sight, known, sorted(elsewhere), time.time()):
                 found.append(not_seen(fare.cell, STORAGES_NOT_LOOKED_AT) if self._storages.old else fare.cell)
-                nodes = sorted(node.lower() for node in storage.nodes) if storage.nodes is not None else None
-                told[name] = ProxmoxFound(storage.type, sorted(fare.luns), nodes)
+                told[name] = ProxmoxFound(storage.type, sorted(fare.luns), nodes_needing_luns(storage, self._names))
         self._luns = {name: tuple(each.luns) for name, each in told.items()}
         if told:
             found.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._bounded(told)).told(), {}, time.time()))
         return [*cells, *found]
+
+    def _remembered(self, storage: ProxmoxStorage, sight: Sight) -> Collection[str]:
+        """Return the LUNs that a storage was on at the last poll.
+
+        A storage that is not shared drops the LUNs of other nodes. It has them from a time when it was shared, or from an older version
+        that treated `nodes` like `shared`.
+        """
+        name = PROXMOX_PREFIX + storage.id
+        luns = self._luns.get(name, ())
+        if is_one(storage):
+            return luns
+        of_others = set[str]().union(*self._elsewhere(name).values())
+        return [wwid for wwid in luns if not (wwid in of_others and never_seen(wwid, sight))]
 
     def _may_have(self, lun: Lun) -> bool:
         """Whether nobody said that a LUN is for other nodes: one target may show each of them another one."""

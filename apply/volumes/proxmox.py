@@ -21,6 +21,8 @@ from store.health.cells import STORAGE, Cell
 from store.health.matrix import SEVERITY, CellState, read_state
 
 _GROUPS = frozenset({"lvm", "lvmthin"})
+_NEVER_SHARED = frozenset({"lvmthin", "zfspool"})
+"""Proxmox VE has no `shared` option for these types."""
 _TOLD = 16
 """LUNs that a cell names."""
 
@@ -67,8 +69,28 @@ def is_wanted(storage: ProxmoxStorage, model: Model, names: Collection[str]) -> 
 
 
 def is_one(storage: ProxmoxStorage) -> bool:
-    """Whether its nodes have the same storage: else each may have its own of that name, as of `local-lvm`."""
-    return storage.shared or storage.nodes is not None
+    """Return whether its nodes have the same storage. Otherwise each node has its own storage of that name, as with `local-lvm`.
+
+    Only `shared` says so. `nodes` says where the storage exists.
+    """
+    return storage.shared and storage.type not in _NEVER_SHARED
+
+
+def nodes_needing_luns(storage: ProxmoxStorage, names: Collection[str]) -> list[str] | None:
+    """Return the lower-case host names that need the LUNs which the host of these `names` found under a storage.
+
+    None means that the storage has no `nodes` line.
+    """
+    if storage.nodes is None:
+        return None
+    nodes = {node.lower() for node in storage.nodes}
+    return sorted(nodes if is_one(storage) else nodes.intersection(name.lower() for name in names))
+
+
+def never_seen(wwid: str, sight: Sight) -> bool:
+    """Return whether a LUN is absent on this node and has no learned paths here."""
+    cell = sight.maps.get(wwid)
+    return _state(cell) is CellState.MISSING and not (cell is not None and cell.detail.get("baseline"))
 
 
 def named_lun(storage: ProxmoxStorage, model: Model) -> str:

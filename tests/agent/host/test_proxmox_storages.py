@@ -76,6 +76,29 @@ async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() ->
         assert rig.state() == state
 
 
+@pytest.mark.parametrize(("shared", "nodes"), [(True, ["n1", "n2"]), (False, ["n1"])])
+async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: bool, nodes: list[str]) -> None:
+    rig = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared, nodes=frozenset({"N1", "n2"})))
+    assert rig.told()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
+    rig.loop, rig.host.known, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
+    assert rig.state() == ("missing" if shared else None)
+
+
+@pytest.mark.parametrize(("learned_paths", "state"), [([], "healthy"), (["fc:1:2"], "missing")])
+async def test_an_own_pool_forgets_the_lun_of_another_node_unless_it_was_here(tmp_path: Path, learned_paths: list[str], state: str) -> None:
+    other = "3600a098038314353763f505349676e35"
+    rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank", nodes=frozenset({"n1", "n2"})), root=tmp_path)
+    rig.picture.config.model = build({f"wwid/{A}": {}, f"wwid/{other}": {}}, {})
+    (tmp_path / "run/udev/data").mkdir(parents=True)
+    (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
+    await rig.records.change("proxmox", {"luns": msgspec.json.encode({"proxmox:tank": [A, other]})})
+    rig.elsewhere = {"n2": [A, other]}
+    await rig.loop.recall()
+    await rig.loop.look()
+    cells = rig.loop.cells([MAP, Cell(MULTIPATH_MAP, other, "missing", (), {"baseline": learned_paths})])
+    assert [cell.state for cell in cells if cell.kind == STORAGE] == [state]
+
+
 async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
     rig = Rig(SHARED)
     rig.host.known, rig.elsewhere = NOWHERE, {"n2": [A]}
@@ -107,6 +130,6 @@ async def test_pools_are_found_by_their_labels(tmp_path: Path) -> None:
 
 async def test_what_is_told_fits_into_a_cell() -> None:
     nodes = frozenset(f"{'n' * 50}{number}" for number in range(30))
-    rig = Rig(*(ProxmoxStorage("lvm", f"vm{number}", vgname="vg", nodes=nodes | {"n1"}) for number in range(200)))
+    rig = Rig(*(ProxmoxStorage("lvm", f"vm{number}", vgname="vg", shared=True, nodes=nodes | {"n1"}) for number in range(200)))
     cell = rig.told()[PROXMOX_STORAGES]
     assert 20 < len(cell.detail["storages"]) < 200 and len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")

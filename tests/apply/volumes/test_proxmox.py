@@ -124,7 +124,9 @@ def test_which_are_judged_here(storage: ProxmoxStorage, wanted: bool) -> None:
 
 
 def test_each_node_may_have_its_own_of_a_name() -> None:
-    assert is_one(VMDATA) and is_one(ProxmoxStorage("lvmthin", "ab", nodes=frozenset({"pve1"}))) and not is_one(TANK)
+    assert is_one(VMDATA) and is_one(SAN) and not is_one(TANK)
+    assert not is_one(ProxmoxStorage("lvm", "ab", nodes=frozenset({"pve1", "pve2"})))
+    assert not is_one(ProxmoxStorage("lvmthin", "ab", shared=True)) and not is_one(ProxmoxStorage("zfspool", "ab", shared=True))
 
 
 @pytest.mark.parametrize(
