@@ -9,7 +9,7 @@ Problem = Mapping[str, Any]
 
 _NAMED = 5
 _ORDER = {"error": 0, "warning": 1, "info": 2}
-_MANY = {"alias-changed": "maps are renamed", "alias-digit": "names end in a digit"}
+_MANY = {"alias-changed": "maps are renamed", "map-removed": "maps are removed", "alias-digit": "names end in a digit"}
 
 
 def by_kind(problems: Iterable[Problem], *, verbose: bool) -> list[Problem]:

@@ -13,6 +13,8 @@ from apply.options.tables import TABLES
 from apply.options.wwid import DM_WWID_LIMIT, AliasType
 from store.codes.entry import Severity
 from store.codes.host import RESTART_REQUIRED
+from store.codes.settings import MAP_REMOVED
+from store.codes.table import advice
 from store.document import DEFAULTS, WWID_PREFIX
 
 _BY_KEYWORD = {scope: {option.keyword: option for option in TABLES[scope].values()} for scope in (Scope.DEFAULTS, Scope.WWID)}
@@ -32,7 +34,7 @@ def advise_change(before: Model, after: Model, hosts: Hosts = NOBODY) -> list[Pr
     for wwid in sorted({*before.luns, *after.luns}):
         old, new = (model.luns.get(wwid) for model in (before, after))
         if old is not None and old.enabled:
-            found += _renamed(old, new)
+            found += _renamed(old, new) if new is not None and new.enabled else _removed(old, hosts)
         elif new is not None and new.enabled:
             found += _taken_over(new, hosts)
     groups = [model.defaults.get("marginal_pathgroups") == "fpin" for model in (before, after)]
@@ -42,15 +44,23 @@ def advise_change(before: Model, after: Model, hosts: Hosts = NOBODY) -> list[Pr
     return found
 
 
-def _renamed(old: Lun, new: Lun | None) -> Iterator[Problem]:
+def _renamed(old: Lun, new: Lun) -> Iterator[Problem]:
     """What happens to the name of a map."""
     wwid, hint = old.wwid, "use /dev/disk/by-id/dm-uuid-mpath-<WWID>, which stays"
-    if new is not None and new.enabled and old.alias != new.alias:
+    if old.alias != new.alias:
         message = f"LUN {wwid}: its map is renamed; what uses /dev/mapper/{old.alias or wwid} loses it"
         yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
-    elif old.alias is not None and (new is None or not new.enabled):
-        message = f"LUN {wwid}: its map loses the name {old.alias!r} on each node as soon as nothing there uses it"
-        yield _warning("alias-changed", WWID_PREFIX + wwid, message, "alias", hint)
+
+
+def _removed(lun: Lun, hosts: Hosts) -> Iterator[Problem]:
+    """Describe what happens to the map of a LUN that is removed or disabled, unless it has no alias and no node sees it."""
+    if lun.alias is None and not hosts.sightings(lun.wwid):
+        return
+    message = (
+        f"LUN {lun.wwid}: its multipath map is removed from each node as soon as it is unused there, "
+        f"together with /dev/mapper/{lun.alias or lun.wwid} and its links in /dev/disk/by-id"
+    )
+    yield _warning(MAP_REMOVED, WWID_PREFIX + lun.wwid, message, hint=advice(MAP_REMOVED))
 
 
 def _taken_over(lun: Lun, hosts: Hosts) -> Iterator[Problem]:

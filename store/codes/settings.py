@@ -65,6 +65,13 @@ RECHECK_WWID_DEFAULT = SETTINGS.code(
     "Funktionsstufe 4 schaltet recheck-wwid für alle Maps jedes Hosts ein, sofern die Konfiguration oder die eigenen Dateien des Hosts "
     "es nicht festlegen",
 )
+MAP_REMOVED = SETTINGS.code(
+    "map-removed",
+    WARNING,
+    "the map of a removed or disabled LUN is removed from each node as soon as it is unused there",
+    "die Map einer entfernten oder deaktivierten LUN wird auf jedem Knoten entfernt, sobald sie dort unbenutzt ist",
+    "The data on the LUN is not changed. A host on which Pathmesh did not add the WWID to /etc/multipath/wwids still has a map afterwards",
+)
 LUN_NOT_SEEN = SETTINGS.code(
     "lun-not-seen",
     WARNING,

@@ -140,6 +140,8 @@ def test_thousands_of_remarks_of_one_kind_do_not_hide_another(capsys: pytest.Cap
     assert told == ["warning: something stands on it", "info: LUN 0 (and 3999 more like it; --verbose tells all)"]
     console.remarks({"code": "alias-changed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(30))
     assert capsys.readouterr().err == "warning: 30 maps are renamed: 0, 1, 2, 3, 4 and 25 more (--verbose tells all); the first: LUN 0\n"
+    console.remarks({"code": "map-removed", "key": f"wwid/{number}", "message": f"LUN {number}"} for number in range(2))
+    assert capsys.readouterr().err.startswith("warning: 2 maps are removed: 0, 1")
     console.verbose = True
     console.remarks(alike)
     assert len(capsys.readouterr().err.splitlines()) == 4000

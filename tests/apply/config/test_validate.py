@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.config.sightings import NoHosts
+from apply.config.sightings import NoHosts, Sighting
 from apply.config.validate import canonical, check_edit, check_overrides, refused
 from apply.options.option import Scope
 from apply.options.tables import TABLES
@@ -63,11 +63,21 @@ def test_a_lun_under_a_storage_of_proxmox_is_told_of_when_it_goes():
 
 
 @pytest.mark.parametrize("section", [None, {"alias": "a", "disable": "1"}])
-def test_a_lun_that_goes_takes_its_name_along(section):
+def test_the_map_of_a_removed_or_disabled_lun_is_said_to_be_removed(section):
     after = {key: options for key, options in BASE.items() if key != f"wwid/{A}"} | ({f"wwid/{A}": section} if section else {})
-    found = [problem for problem in check_edit(BASE, after) if problem.code == "alias-changed"]
-    assert [(problem.severity, problem.key) for problem in found] == [(Severity.WARNING, f"wwid/{A}")]
-    assert "loses the name 'a'" in found[0].message and "as soon as nothing there uses it" in found[0].message
+    found = [problem for problem in check_edit(BASE, after) if problem.code in ("alias-changed", "map-removed")]
+    assert [(problem.code, problem.severity, problem.key) for problem in found] == [("map-removed", Severity.WARNING, f"wwid/{A}")]
+    assert "map is removed from each node as soon as it is unused" in found[0].message and "/dev/mapper/a " in found[0].message
+    assert "dm-uuid" not in found[0].hint
+
+
+def test_a_lun_without_an_alias_loses_its_map_too_and_a_disabled_one_has_none():
+    class Seeing(NoHosts):
+        def sightings(self, wwid):
+            return [Sighting("n1", name=wwid)]
+
+    assert [problem.code for problem in check_edit({f"wwid/{A}": {}}, {}, Seeing())] == ["map-removed"]
+    assert check_edit({f"wwid/{A}": {"disable": "1"}}, {}, Seeing()) == []
 
 
 @pytest.mark.parametrize(

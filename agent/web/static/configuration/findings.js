@@ -5,7 +5,7 @@ import { t } from "../strings.js";
 
 const RANK = { error: 0, warning: 1, info: 2 };
 /** The codes that have words for many of them. Any other kind is told by its first finding. */
-const WORDED = ["alias-changed", "alias-digit", "lun-not-seen"];
+const WORDED = ["alias-changed", "alias-digit", "lun-not-seen", "map-removed"];
 
 const kindOf = ({ severity, code, option, message }) => `${severity} ${code ?? message} ${option}`;
 const idOf = ({ severity, key, option, message }) => `${severity} ${key} ${option} ${message}`;

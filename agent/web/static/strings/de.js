@@ -539,6 +539,7 @@ export default {
   "configuration.allow-list-waits": "Bleibt vorerst in der Freigabeliste",
   "configuration.alike": "{message} (und {n} weitere dieser Art)",
   "configuration.kind.alias-changed": "{n} Maps werden umbenannt",
+  "configuration.kind.map-removed": "{n} Maps werden entfernt",
   "configuration.kind.alias-digit": "{n} Namen enden auf eine Ziffer",
   "configuration.kind.lun-not-seen": "Mehrere neue LUNs sieht kein Knoten",
   "configuration.folded": "{title} ({n})",

@@ -539,6 +539,7 @@ export default {
   "configuration.allow-list-waits": "Stays in the allow-list for now",
   "configuration.alike": "{message} (and {n} more like it)",
   "configuration.kind.alias-changed": "{n} maps are renamed",
+  "configuration.kind.map-removed": "{n} maps are removed",
   "configuration.kind.alias-digit": "{n} names end in a digit",
   "configuration.kind.lun-not-seen": "Several new LUNs are seen by no node",
   "configuration.folded": "{title} ({n})",
