@@ -13,7 +13,7 @@ from typing import IO, Any
 import msgpack
 import msgspec
 
-from agent.disk.restore_swap import KEY_FILES
+from agent.disk.key_change import KEY_FILES
 from store.database.rows import Row
 from store.database.schema import REVISION
 from store.errors import UsageError

@@ -11,14 +11,17 @@ from pathlib import Path
 from agent.disk.birth import Birth, encode_birth
 from agent.disk.guard import FILE_NAME as GUARD_NAME
 from agent.disk.guard import Guard, GuardDamaged, read_guard, write_guard
+from agent.disk.restore_swap import finish_if_interrupted
 from agent.settings.file import Settings
 from gossip.join.client import request_join, request_of
 from gossip.join.messages import JoinCode, JoinReply
 from gossip.join.tokens import JoinToken
-from gossip.wire.keys import MESH_FILE, NodeKeys, verify
+from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from store import durable
 from store.codes.files import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
-from store.database.file import FILE_NAME, Database
+from store.database.file import FILE_NAME, Database, Loaded
 from store.errors import PathmeshError, UnavailableError, UsageError
+from store.failpoints import reach
 from store.replica.authors import CLUSTER_KEY
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import Edit, SignedEdit, encode_body, seal
@@ -27,7 +30,10 @@ from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, is_n
 from store.replica.replica import Replica
 
 JOIN_TIMEOUT_SECONDS = 15.0
+_BEGUN = "begun"
+"""A fact that is stored before the keys are written. It marks them as leftovers if the command is interrupted."""
 _JOINING = "joining"
+_KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE)
 _UNANSWERED = frozenset({JOIN_TIMEOUT, JOIN_FAILED})
 """With these it is open whether the sponsor registered the node."""
 
@@ -36,6 +42,7 @@ class _Stage(Enum):
     """How far a node has come."""
 
     NOTHING = "never made"
+    BEGUN = "interrupted before any other node could learn of its keys"
     JOINING = "asked to join, without an answer"
     MADE = "a member"
 
@@ -54,10 +61,7 @@ def join(settings: Settings, token_text: str, name: str) -> JoinReply:
     """
     check_names(name, "x")
     token = JoinToken.parse(token_text)
-    stage = asyncio.run(_stage(settings))
-    if stage is not _Stage.JOINING:
-        _refuse_if_made(settings, stage, token)
-        NodeKeys.generate().save(settings.node.keys_dir)
+    check_new(settings, token_text)
     return asyncio.run(_join(settings, token, name))
 
 
@@ -65,7 +69,10 @@ def check_new(settings: Settings, token_text: str | None) -> None:
     """Raise what `init`, or `join` with this token, would raise for a node that was set up before, or for what is no token."""
     token = None if token_text is None else JoinToken.parse(token_text)
     stage = asyncio.run(_stage(settings))
-    if token is None or stage is not _Stage.JOINING:
+    if stage is _Stage.JOINING and token is None:
+        hint = f"Repeat the join command on this host. To create a cluster instead, first {_move_away(settings)}."
+        raise UsageError(f"{settings.node.state_dir}: a join was interrupted; nothing was changed", code="already-member", hint=hint)
+    if stage not in (_Stage.BEGUN, _Stage.JOINING):
         _refuse_if_made(settings, stage, token)
 
 
@@ -104,14 +111,18 @@ def _routed_address() -> str | None:
 
 def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
     directory = settings.node.state_dir
-    traces = (directory / GUARD_NAME, settings.node.keys_dir / MESH_FILE)
+    traces = (directory / GUARD_NAME, *(settings.node.keys_dir / name for name in _KEY_FILES))
     made = directory / FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
     if made is not None:
         raise UsageError(
             f"{made}: this node was set up before{_home(directory, token)}; nothing was changed",
             code="already-member",
-            hint=f"to start over, stop the agent and move {settings.node.state_dir} and {settings.node.keys_dir} away",
+            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, stop the agent and {_move_away(settings)}.",
         )
+
+
+def _move_away(settings: Settings) -> str:
+    return f"move {settings.node.state_dir} and {settings.node.keys_dir} away"
 
 
 def _home(state_dir: Path, token: JoinToken | None) -> str:
@@ -124,11 +135,14 @@ def _home(state_dir: Path, token: JoinToken | None) -> str:
     return ""
 
 
-def _undo(settings: Settings, fault: BaseException) -> None:
-    """Leave the directories as they were."""
-    _forget(settings.node.keys_dir, ("mesh.key", "join.key", "signing.key"))
-    if getattr(fault, "code", "") != ALREADY_RUNNING:  # else what is there is another process's, which was faster
-        _forget(settings.node.state_dir, [f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")] + ["lock", GUARD_NAME])
+def _undo(settings: Settings) -> None:
+    """Leave the directories as they were. The keys go first, because only the database marks them as leftovers."""
+    _forget_keys(settings)
+    _forget(settings.node.state_dir, [GUARD_NAME, *(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+
+
+def _forget_keys(settings: Settings) -> None:
+    _forget(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", durable.TEMPORARY_SUFFIX)])
 
 
 def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
@@ -137,13 +151,45 @@ def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
             (directory / name).unlink(missing_ok=True)
 
 
-async def _init(settings: Settings, name: str, cluster: str) -> None:
+async def _open_new(settings: Settings) -> Database:
+    """Open the database of a node that is being set up. Its lock keeps a second `init` or `join` away from the keys."""
+    with contextlib.suppress(OSError):  # Saving the keys reports the error.
+        durable.make_directory(settings.node.keys_dir, 0o700)
+    existed = (settings.node.state_dir / FILE_NAME).exists()
+    try:
+        database = await Database.open(settings.node.state_dir)
+    except PathmeshError as fault:
+        if not existed and fault.code != ALREADY_RUNNING:
+            _forget(settings.node.state_dir, [*(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+        raise
+    try:
+        if _stage_of(settings, await database.load()) is _Stage.MADE:  # Another command has finished since the first check.
+            _refuse_if_made(settings, _Stage.MADE)
+    except BaseException:
+        await database.close()
+        raise
+    return database
+
+
+async def _new_keys(settings: Settings, database: Database) -> NodeKeys:
+    """Replace whatever an interrupted `init` or `join` has left with new keys."""
+    await database.begin_anew({_BEGUN: b""}, (), ())
+    _forget_keys(settings)
     keys = NodeKeys.generate()
     keys.save(settings.node.keys_dir)
+    reach("setup.keys")
+    return keys
+
+
+async def _init(settings: Settings, name: str, cluster: str) -> None:
+    database = await _open_new(settings)
     try:
-        await _found(settings, keys, name, cluster)
-    except BaseException as fault:
-        _undo(settings, fault)
+        try:
+            await _found(settings, database, name, cluster)
+        finally:
+            await database.close()
+    except BaseException:
+        _undo(settings)
         raise
 
 
@@ -179,19 +225,16 @@ def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level:
     return Birth(name, actor, cluster_id, cluster), member, signed
 
 
-async def _found(settings: Settings, keys: NodeKeys, name: str, cluster: str) -> None:
+async def _found(settings: Settings, database: Database, name: str, cluster: str) -> None:
+    keys = await _new_keys(settings, database)
     birth, member, signed = founding(settings, keys, name, cluster, LEVEL)  # who is of an older version cannot join, and is told so
-    database = await Database.open(settings.node.state_dir)
-    try:
-        await database.commit_edits([signed])
-        await database.put_meta({"node": encode_birth(birth)})
-        write_guard(settings.node.state_dir, Guard(birth, least=1, ceiling=1, members=(member,)))
-    finally:
-        await database.close()
+    await database.begin_anew({"node": encode_birth(birth)}, [signed], ())
+    write_guard(settings.node.state_dir, Guard(birth, least=1, ceiling=1, members=(member,)))
 
 
 async def _stage(settings: Settings) -> _Stage:
     """How far this node's database says it has come; one that says nothing is as good as none."""
+    finish_if_interrupted(settings)  # Otherwise the agent would finish that restore later, and replace the new node.
     if not (settings.node.state_dir / FILE_NAME).exists():
         return _Stage.NOTHING
     try:
@@ -201,22 +244,31 @@ async def _stage(settings: Settings) -> _Stage:
             return _Stage.MADE
         raise
     try:
-        loaded = await database.load()
+        return _stage_of(settings, await database.load())
     finally:
         await database.close()
+
+
+def _stage_of(settings: Settings, loaded: Loaded) -> _Stage:
+    # The guard file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
+    complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / GUARD_NAME).exists())
+    if _JOINING in loaded.meta and not complete and not loaded.log:
+        return _Stage.JOINING
     if "node" in loaded.meta or loaded.log:
         return _Stage.MADE
-    return _Stage.JOINING if _JOINING in loaded.meta else _Stage.NOTHING
+    return _Stage.BEGUN if _BEGUN in loaded.meta else _Stage.NOTHING
 
 
 async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
     """Ask the sponsor. Undone if it is certain that nobody registered this node, now or in an earlier try, or that it was retired."""
-    certain = True
+    database, certain = await _open_new(settings), False
     try:
-        keys = NodeKeys.load(settings.node.keys_dir)
-        database = await Database.open(settings.node.state_dir)
         try:
             earlier = (await database.load()).meta.get(_JOINING)
+            if not all((settings.node.keys_dir / file).exists() for file in _KEY_FILES):
+                earlier = None  # The undoing of a refused join was interrupted.
+            certain = earlier is None
+            keys = await _new_keys(settings, database) if earlier is None else NodeKeys.load(settings.node.keys_dir)
             actor = earlier or secrets.token_bytes(ACTOR_BYTES)
             await database.put_meta({_JOINING: actor})
             certain = False
@@ -226,14 +278,16 @@ async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
             except PathmeshError as fault:
                 certain = fault.code == JoinCode.RETIRED or (earlier is None and fault.code not in _UNANSWERED)
                 raise
+            reach("setup.admitted")
             birth = Birth(name, actor, reply.cluster, reply.cluster_name, _bootstrap(reply))
             await database.put_meta({"node": encode_birth(birth)})
+            reach("setup.stored")
             write_guard(settings.node.state_dir, Guard(birth, members=birth.bootstrap))
         finally:
             await database.close()
-    except BaseException as fault:
+    except BaseException:
         if certain:
-            _undo(settings, fault)
+            _undo(settings)
         raise
     return reply
 

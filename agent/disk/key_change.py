@@ -8,13 +8,15 @@
 """
 
 import hashlib
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from agent.disk.birth import Birth
 from agent.disk.guard import Guard
-from gossip.wire.keys import NodeKeys
+from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
 from store import durable
 from store.codes.files import KEY_MALFORMED, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
@@ -22,6 +24,7 @@ from store.failpoints import reach
 from store.replica.succession import successor_actor
 
 FILE_NAME = "change.key"
+KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE, FILE_NAME)
 _KIND = "pathmesh-key-change-1"
 
 
@@ -67,15 +70,25 @@ def read_change(directory: Path) -> KeyChange | None:
     """The last change; None if there never was one. UsageError if the file cannot be used."""
     path = directory / FILE_NAME
     try:
-        kind, body, checksum = msgspec.msgpack.decode(path.read_bytes(), type=tuple[str, bytes, bytes])
-        if kind == _KIND and hashlib.sha256(body).digest() == checksum:
-            return msgspec.msgpack.decode(body, type=KeyChange)
+        return _decode_change(path, path.read_bytes())
     except FileNotFoundError:
         return None
     except OSError as fault:
         raise UsageError(f"{path}: cannot be read: {fault.strerror}", code=KEY_UNREADABLE) from None
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
-        pass
+
+
+def keys_in(files: Mapping[str, bytes]) -> tuple[NodeKeys, KeyChange | None]:
+    """Return the keys that an agent would use with these key files, and their last change, without writing them. Raises UsageError."""
+    change = _decode_change(Path(FILE_NAME), files[FILE_NAME]) if FILE_NAME in files else None
+    pending = change.files if change is not None and change.decided else {}
+    return NodeKeys.from_files({**files, **pending}), change
+
+
+def _decode_change(path: Path, content: bytes) -> KeyChange:
+    with suppress(msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
+        kind, body, checksum = msgspec.msgpack.decode(content, type=tuple[str, bytes, bytes])
+        if kind == _KIND and hashlib.sha256(body).digest() == checksum:
+            return msgspec.msgpack.decode(body, type=KeyChange)
     raise UsageError(
         f"{path}: damaged", code=KEY_MALFORMED, hint="bring it back from a backup; if no change of keys is under way, remove it"
     )

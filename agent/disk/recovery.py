@@ -15,7 +15,6 @@ A node that is alone in its cluster has no peers that could fill a new database:
 """
 
 import asyncio
-import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,7 +27,7 @@ from agent.disk.birth import Birth, decode_birth, encode_birth, not_a_member
 from agent.disk.guard import BLOCK, Guard, GuardDamaged, Keeper, read_guard, write_guard
 from agent.disk.guard import FILE_NAME as GUARD_NAME
 from agent.disk.key_change import KeyChange, guarding, install, reborn
-from agent.disk.restore_swap import DECIDED, finish
+from agent.disk.restore_swap import finish_if_interrupted
 from agent.settings.file import Settings
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
 from store.codes.cluster import CLONE
@@ -43,7 +42,7 @@ from store.codes.files import (
     KEY_MISSING,
 )
 from store.codes.trust import KEY_FOREIGN
-from store.database.file import FILE_NAME, Database, Loaded, lock_directory
+from store.database.file import FILE_NAME, Database, Loaded
 from store.errors import UnavailableError, UsageError
 from store.failpoints import reach
 from store.replica.base import decode_base
@@ -91,9 +90,7 @@ class OpenedState:
 async def open_state(settings: Settings) -> OpenedState:
     """Open database, keys and guard, and make a boot epoch durable that this node never had. PathmeshError if it cannot start."""
     directory = settings.node.state_dir
-    if os.path.lexists(directory / DECIDED):
-        with lock_directory(directory):
-            finish(settings)
+    finish_if_interrupted(settings)
     guard, unusable = None, ""
     try:
         guard = read_guard(directory)
@@ -113,14 +110,21 @@ async def open_state(settings: Settings) -> OpenedState:
     return await _anew(settings, guard, None)
 
 
-async def _as_it_is(settings: Settings, guard: Guard | None, unusable: str, change: KeyChange | None) -> OpenedState:
+async def open_staged(settings: Settings, keys: NodeKeys, change: KeyChange | None) -> OpenedState:
+    """Open the database that a restore has built, with keys that are not on the disk yet. Raises PathmeshError."""
+    return await _as_it_is(settings, None, "", change, keys)
+
+
+async def _as_it_is(
+    settings: Settings, guard: Guard | None, unusable: str, change: KeyChange | None, keys: NodeKeys | None = None
+) -> OpenedState:
     """With the database that is there. UnavailableError `database-corrupt` if it cannot be used."""
     directory = settings.node.state_dir
     database = await Database.open(directory)
     try:
         loaded = await database.load()
         birth = _birth(loaded, guard, change, settings)
-        keys = load_keys(settings)
+        keys = keys or load_keys(settings)
         replica = _replica(birth, loaded, settings)
         epoch, clock = int.from_bytes(loaded.meta.get("epoch", b""), "big"), replica.fold.clock
         counter = clock.get(birth.actor, 0)

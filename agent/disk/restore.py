@@ -14,9 +14,9 @@ from sqlalchemy.exc import OperationalError, SQLAlchemyError
 from agent.disk.applied_clock import RESTORE_KIND
 from agent.disk.backup_format import Label, damaged, unpacked
 from agent.disk.guard import Guard, GuardDamaged, read_guard, write_guard
-from agent.disk.key_change import read_change
-from agent.disk.recovery import FROM_BACKUP, OpenedState, open_state
-from agent.disk.restore_swap import DECIDED, KEYS, finish, key_files, put_key_files
+from agent.disk.key_change import keys_in, read_change
+from agent.disk.recovery import FROM_BACKUP, OpenedState, open_staged
+from agent.disk.restore_swap import PREPARING, finish, key_files, swap
 from agent.settings.file import Settings
 from gossip.wire.keys import NodeKeys
 from store import durable
@@ -40,9 +40,10 @@ def restore(settings: Settings, source: Path) -> tuple[Label, Path | None]:
             label, keys, rows = unpacked(file)
             with lock_directory(_own(settings.node.state_dir)):
                 earlier = finish(settings)
-                _prepare(settings, source, label, keys, rows)
-                reach("restore.decided")
-                kept = finish(settings)
+                try:
+                    kept = swap(settings, label, _prepare(settings, source, label, keys, rows))
+                finally:
+                    shutil.rmtree(settings.node.state_dir / PREPARING, ignore_errors=True)
                 return label, earlier or kept
     except OSError as fault:
         raise UsageError(f"{source}: cannot be read: {fault.strerror}", code="file-unreadable", hint="name a backup's file") from None
@@ -60,28 +61,25 @@ def _own(state: Path) -> Path:
     return state
 
 
-def _prepare(settings: Settings, source: Path, label: Label, keys: dict[str, bytes], rows: Iterable[Row]) -> None:
+def _prepare(settings: Settings, source: Path, label: Label, keys: dict[str, bytes], rows: Iterable[Row]) -> dict[str, bytes]:
+    """Build and verify the database and the guard file. Return the key files to install, which stay in memory until then."""
     state = settings.node.state_dir
-    new = state / (DECIDED + durable.TEMPORARY_SUFFIX)
-    shutil.rmtree(new, ignore_errors=True)
+    new = state / PREPARING
     try:
         new.mkdir(0o700)
-        put_key_files(new / KEYS, keys)
         fill(new / FILE_NAME, label.revision, filter(_comes_back, rows))
-        opened = asyncio.run(_try_out(replace(settings, node=replace(settings.node, state_dir=new, keys_dir=new / KEYS)), label))
-        write_guard(new, _guard(settings, opened, _choose_keys(settings, opened, new / KEYS)))
+        opened = asyncio.run(_try_out(replace(settings, node=replace(settings.node, state_dir=new, keys_dir=new)), label, keys))
+        chosen, actors = _choose_keys(settings, opened, keys)
+        write_guard(new, _guard(settings, opened, actors))
         durable.make_directory(settings.node.keys_dir, 0o700)  # under its unit the agent could not
         reach("restore.prepared")
-        new.rename(state / DECIDED)
-        durable.sync_directory(state)
     except OSError as fault:
         raise UnavailableError(f"{fault.filename or state}: {fault.strerror}; nothing was changed", code=STATE_DIR) from None
     except OperationalError as fault:
         raise UnavailableError(f"{state}: {fault.orig}; nothing was changed", code=STATE_DIR) from None
     except (SQLAlchemyError, ValueError) as fault:
         raise damaged(source, one_line(getattr(fault, "orig", fault)).replace(f"{new}/", "")) from None
-    finally:
-        shutil.rmtree(new, ignore_errors=True)
+    return chosen
 
 
 def _comes_back(row: Row) -> bool:
@@ -89,10 +87,10 @@ def _comes_back(row: Row) -> bool:
     return not ((table == "records" and values.get("kind") in OUTDATED) or (table == "meta" and values.get("name") == FROM_BACKUP))
 
 
-async def _try_out(settings: Settings, label: Label) -> OpenedState:
+async def _try_out(settings: Settings, label: Label, keys: dict[str, bytes]) -> OpenedState:
     """Open it, mark it as restored, and close it. ValueError if it is no node that starts."""
     try:
-        opened = await open_state(settings)
+        opened = await open_staged(settings, *keys_in(keys))
     except PathmeshError as fault:
         if isinstance(fault, UsageError) or fault.code == DATABASE_CORRUPT:
             raise ValueError(fault.message) from None
@@ -105,19 +103,18 @@ async def _try_out(settings: Settings, label: Label) -> OpenedState:
     return opened
 
 
-def _choose_keys(settings: Settings, opened: OpenedState, waiting: Path) -> set[bytes]:
-    """Keys that have followed those of the backup stay, for the cluster goes by them. Returns the actors that are this node."""
+def _choose_keys(settings: Settings, opened: OpenedState, keys: dict[str, bytes]) -> tuple[dict[str, bytes], set[bytes]]:
+    """Keys that have followed those of the backup stay, for the cluster goes by them. Returns the key files and this node's actors."""
     directory, actor = settings.node.keys_dir, opened.birth.actor
     present = change = None
     with suppress(UsageError):  # lost or damaged: what a backup is for
         present = NodeKeys.load(directory)
         change = read_change(directory)
     if change is not None and actor in (change.former, change.actor if change.decided else None):
-        put_key_files(waiting, key_files(directory))
-        return {change.former, change.actor}
+        return key_files(directory), {change.former, change.actor}
     if present is not None and present.signing_public != opened.keys.signing_public:
         raise _another(settings, opened, f"{directory}: holds other keys")
-    return {actor}
+    return keys, {actor}
 
 
 def _guard(settings: Settings, opened: OpenedState, actors: set[bytes]) -> Guard:

@@ -6,6 +6,7 @@ holds the public half beside the secret one, so that an administrator can read i
 
 import hashlib
 import stat
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -117,9 +118,25 @@ class NodeKeys:
         `key-malformed`, `key-mismatch` (the public half does not belong to the secret one).
         """
         _check_mode(directory, 0o700)
-        mesh_public, mesh_secret = _load_curve(directory / MESH_FILE)
-        join_public, join_secret = _load_curve(directory / JOIN_FILE)
-        signing_public, signing_secret = _load_signing(directory / SIGNING_FILE)
+        return cls._parse(directory, _read_file)
+
+    @classmethod
+    def from_files(cls, files: Mapping[str, bytes]) -> "NodeKeys":
+        """Parse the contents of the key files, given by file name. Raises UsageError as `load` does."""
+
+        def read(path: Path) -> bytes:
+            if path.name not in files:
+                raise _missing(path)
+            return files[path.name]
+
+        return cls._parse(Path(), read)
+
+    @classmethod
+    def _parse(cls, directory: Path, read: Callable[[Path], bytes]) -> "NodeKeys":
+        mesh, join, signing = (directory / name for name in (MESH_FILE, JOIN_FILE, SIGNING_FILE))
+        mesh_public, mesh_secret = _parse_curve(mesh, read(mesh))
+        join_public, join_secret = _parse_curve(join, read(join))
+        signing_public, signing_secret = _parse_signing(signing, read(signing))
         return cls(mesh_public, mesh_secret, join_public, join_secret, signing_public, signing_secret)
 
     def sign(self, data: bytes) -> bytes:
@@ -146,13 +163,16 @@ def _check_mode(path: Path, wanted: int) -> None:
         )
 
 
-def _read_pair(path: Path) -> tuple[str, str]:
+def _read_file(path: Path) -> bytes:
     _check_mode(path, 0o600)
     try:
         with path.open("rb") as file:
-            content = file.read(_FILE_MAX_BYTES + 1)
+            return file.read(_FILE_MAX_BYTES + 1)
     except OSError as error:
         raise _unreadable(path, error) from None
+
+
+def _parse_pair(path: Path, content: bytes) -> tuple[str, str]:
     fields: dict[str, str] = {}
     for number, line in enumerate(content.decode("ascii", "replace").splitlines(), 1):
         if not line.strip() or line.startswith("#"):
@@ -166,8 +186,8 @@ def _read_pair(path: Path) -> tuple[str, str]:
     return fields["public"], fields["secret"]
 
 
-def _load_curve(path: Path) -> tuple[str, str]:
-    public, secret = _read_pair(path)
+def _parse_curve(path: Path, content: bytes) -> tuple[str, str]:
+    public, secret = _parse_pair(path, content)
     if not (is_curve_key(public) and is_curve_key(secret)):
         raise _malformed(path, "a CURVE key is 40 characters of Z85")
     if zmq.curve_public(secret.encode()).decode() != public:
@@ -175,8 +195,8 @@ def _load_curve(path: Path) -> tuple[str, str]:
     return public, secret
 
 
-def _load_signing(path: Path) -> tuple[bytes, bytes]:
-    public_text, secret_text = _read_pair(path)
+def _parse_signing(path: Path, content: bytes) -> tuple[bytes, bytes]:
+    public_text, secret_text = _parse_pair(path, content)
     try:
         public, secret = bytes.fromhex(public_text), bytes.fromhex(secret_text)
     except ValueError:

@@ -102,7 +102,8 @@ DRIVES: dict[str, Drive] = {
 
 
 def test_every_failpoint_is_driven() -> None:
-    assert DRIVES.keys() == {name for name in FAILPOINTS if not name.startswith(("keys.", "restore."))}, "test_keys.py, test_restore.py"
+    elsewhere = ("keys.", "restore.", "setup.")  # These are driven by test_keys.py, test_restore.py and test_bootstrap.py.
+    assert DRIVES.keys() == {name for name in FAILPOINTS if not name.startswith(elsewhere)}
 
 
 def test_every_failpoint_of_the_code_is_in_the_table_and_every_one_of_the_table_in_the_code() -> None:

@@ -1,7 +1,9 @@
 """Making nodes: `init` and `join`, which do all of it or leave nothing behind."""
 
 import asyncio
+import os
 import secrets
+import signal
 import subprocess
 import sys
 import time
@@ -13,6 +15,7 @@ import pytest
 
 from agent.disk.birth import decode_birth
 from agent.disk.bootstrap import advertised, check_names, init, join
+from agent.disk.guard import read_guard
 from agent.main import opened
 from gossip.join.client import request_join, request_of
 from gossip.join.messages import JoinRequest
@@ -20,6 +23,7 @@ from gossip.join.tokens import JoinToken
 from gossip.wire.keys import NodeKeys
 from store.database.file import Database
 from store.errors import PathmeshError, UnavailableError, UsageError
+from store.failpoints import FAILPOINTS
 from store.replica.authors import CLUSTER_KEY
 from store.replica.edits import decode_edit
 from store.replica.level import LEVEL, LEVEL_KEY, level_value
@@ -90,6 +94,13 @@ def test_a_node_is_made_once(tmp_path: Path, settings_in: Any) -> None:
             attempt()
         assert caught.value.code == "already-member" and str(tmp_path) in caught.value.message
     assert files(tmp_path) == before
+
+
+def test_a_node_that_was_made_after_the_first_check_is_kept(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+    monkeypatch.setattr("agent.disk.bootstrap.check_new", lambda *_: None)
+    assert refusal(settings, some_token()).code == "already-member"
 
 
 def test_an_agent_that_was_started_too_early_is_in_nobodys_way(tmp_path: Path, settings_in: Any) -> None:
@@ -296,6 +307,54 @@ def test_a_token_from_standard_input_is_in_no_process_list(tmp_path: Path, setti
     done = subprocess.run(command, input=made(sponsor, role="observer") + "\n", capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode == 0, done.stderr
     assert done.stderr.startswith("piped has joined the cluster san as observer, let in by n1;")
+
+
+def killed(settings: Any, failpoint: str, *words: str) -> None:
+    command = [sys.executable, "-m", "agent.cli", "--config", str(settings.source), *words]
+    done = subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, timeout=120, check=False)
+    assert done.returncode == -signal.SIGKILL
+
+
+def assert_registered(settings: Any, sponsor: Any, name: str) -> None:
+    (member,) = [m for m in sponsor.get("/v1/members")["members"] if m["name"] == name]
+    assert member["public_key"] == NodeKeys.load(settings.node.keys_dir).mesh_public
+    assert member["actor"] == read_guard(settings.node.state_dir).birth.actor.hex()
+
+
+@pytest.mark.parametrize("failpoint", [name for name in FAILPOINTS if name.startswith("setup.")])
+def test_a_killed_join_can_be_repeated_with_the_same_token(tmp_path: Path, settings_in: Any, sponsor: Any, failpoint: str) -> None:
+    settings, token, name = settings_in(tmp_path), made(sponsor), failpoint.replace(".", "-")
+    killed(settings, failpoint, "join", token, "--name", name)
+    join(settings, token, name)
+    assert_registered(settings, sponsor, name)
+
+
+def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path, settings_in: Any) -> None:
+    settings = settings_in(tmp_path)
+    killed(settings, "setup.keys", "init", "--name", "n1")
+    (settings.node.keys_dir / "signing.key").rename(settings.node.keys_dir / "signing.key.tmp")
+    init(settings, "n1", "san")
+    assert read_guard(settings.node.state_dir).members[0].signing_key == NodeKeys.load(settings.node.keys_dir).signing_public
+
+
+def test_a_failed_repetition_keeps_the_keys_that_the_sponsor_registered(
+    tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    settings, token = settings_in(tmp_path), made(sponsor)
+
+    async def interrupted(*arguments: Any) -> Any:
+        await request_join(*arguments)
+        raise asyncio.CancelledError
+
+    with monkeypatch.context() as patched:
+        patched.setattr("agent.disk.bootstrap.request_join", interrupted)
+        with pytest.raises(asyncio.CancelledError):
+            join(settings, token, "again")
+    (settings.node.keys_dir / "mesh.key").chmod(0o644)
+    assert refusal(settings, token, "again").code == "key-mode"
+    (settings.node.keys_dir / "mesh.key").chmod(0o600)
+    join(settings, token, "again")
+    assert_registered(settings, sponsor, "again")
 
 
 async def _asked_at_once(token: JoinToken, name: str, count: int) -> list[Any]:

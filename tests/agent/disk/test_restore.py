@@ -1,6 +1,8 @@
 """Backups and restores, on the files alone."""
 
 import asyncio
+import errno
+import itertools
 import os
 import shutil
 import signal
@@ -21,7 +23,7 @@ from agent.disk.backup_format import packed, unpacked
 from agent.disk.bootstrap import init
 from agent.disk.recovery import OpenedState, open_state
 from agent.disk.restore import restore
-from agent.disk.restore_swap import key_files
+from agent.disk.restore_swap import key_files, put_key_files
 from agent.host import apply_loop, in_effect
 from agent.settings.file import Settings
 from apply.reconcile import ledger
@@ -197,6 +199,86 @@ def test_a_crash_leaves_the_former_node_or_the_restored_one(node: Settings, file
     restore(node, file)
     assert "later" not in started(node).meta and not list(state.glob("restoring*"))
     assert sql(state / "before-restore-1", "SELECT 1 FROM meta WHERE name = 'later'")
+
+
+def files_with_keys(settings: Settings, original: Settings) -> set[str]:
+    """Return the files of a node that contain a secret key of `original`."""
+    secrets = [content.rpartition(b"secret = ")[2].strip() for content in key_files(original.node.keys_dir).values()]
+    top = settings.node.state_dir.parent
+    return {str(path.relative_to(top)) for path in top.rglob("*") if path.is_file() and any(key in path.read_bytes() for key in secrets)}
+
+
+INSTALLED = {"keys/mesh.key", "keys/join.key", "keys/signing.key"}
+
+
+@pytest.mark.parametrize(
+    ("failpoint", "left"),
+    [("restore.prepared", set()), ("restore.decided", {"state/restoring/keys.backup"}), ("restore.half", INSTALLED)],
+)
+def test_a_killed_restore_leaves_keys_only_once_it_is_committed(
+    node: Settings, file: Path, tmp_path: Path, settings_in: Any, failpoint: str, left: set[str]
+) -> None:
+    spare = settings_in(tmp_path / "spare")
+    command = [sys.executable, "-m", "agent.cli", "--config", spare.source, "restore", file]
+    assert subprocess.run(command, env=os.environ | {"PATHMESH_FAILPOINT": failpoint}, check=False).returncode == -signal.SIGKILL
+    assert files_with_keys(spare, node) == left
+    if left:
+        with pytest.raises(PathmeshError, match="set up before"):
+            init(spare, "other", "other")
+    else:
+        init(spare, "other", "other")
+    assert started(spare).birth.name == ("n1" if left else "other")
+    assert files_with_keys(spare, node) == (INSTALLED if left else set()) and not list(spare.node.state_dir.glob("*restor*"))
+
+
+@pytest.mark.parametrize("fault", [KeyboardInterrupt(), OSError(errno.ENOSPC, "No space left on device")], ids=["ctrl-c", "error"])
+@pytest.mark.parametrize("occupied", [False, True], ids=["new-host", "same-host"])
+def test_a_restore_that_fails_at_any_sync_is_complete_or_undone(
+    node: Settings, file: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch, fault: BaseException, occupied: bool
+) -> None:
+    sql(node.node.state_dir, "INSERT INTO meta VALUES ('later', x'00')")
+    outcomes = set()
+    for failing in itertools.count():
+        host, calls = settings_in(tmp_path / f"host{failing}"), itertools.count()
+        if occupied:
+            shutil.copytree(node.node.state_dir, host.node.state_dir)
+            shutil.copytree(node.node.keys_dir, host.node.keys_dir)
+
+        def fsync(_: int, calls: Any = calls, failing: int = failing) -> None:
+            if next(calls) == failing:
+                raise fault
+
+        with monkeypatch.context() as patched:
+            patched.setattr(os, "fsync", fsync)
+            try:
+                restore(host, file)
+                break
+            except (PathmeshError, KeyboardInterrupt):
+                pass
+        state = host.node.state_dir
+        complete = (state / "pathmesh.db").exists() and not sql(state, "SELECT 1 FROM meta WHERE name = 'later'")
+        outcomes.add(complete)
+        found = files_with_keys(host, node)
+        if complete:
+            assert {name for name in found if "before-restore-1" not in name} == INSTALLED, failing
+        else:
+            assert found == (INSTALLED if occupied else set()) and not list(state.glob("restoring*")), failing
+            assert not occupied or (state / "guard").read_bytes() == (node.node.state_dir / "guard").read_bytes()
+    assert outcomes == {False, True}
+
+
+@pytest.mark.parametrize("folder", ["restoring", "restoring.tmp"])
+def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
+    node: Settings, file: Path, tmp_path: Path, settings_in: Any, folder: str
+) -> None:
+    spare = settings_in(tmp_path / "spare")
+    put_key_files(shutil.copytree(node.node.state_dir, spare.node.state_dir / folder) / "keys", key_files(node.node.keys_dir))
+    if folder == "restoring":
+        assert started(spare).birth.name == "n1"
+    else:
+        with pytest.raises(PathmeshError, match="no cluster"):
+            started(spare)
+    assert files_with_keys(spare, node) == (INSTALLED if folder == "restoring" else set())
 
 
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
