@@ -7,6 +7,7 @@ this module holds any of it. So whoever reads the file by this module cannot tel
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from apply.options.values import NODE_NAME, STORAGE_ID, split_list
 from store.limits import limit
@@ -21,8 +22,12 @@ TAKEN = ("vgname", "pool", "base", "portal", "target", "nodes", "shared", "disab
 
 _HEADER = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
 """The look ahead counts the words first: else each colon of a line that is no header would be tried, to the line's end."""
+_MALFORMED_HEADER = re.compile(r"\s*+[\w-]++\s*+:", re.ASCII)
+_PLUGIN_TYPE = re.compile(r"[a-z][a-z0-9_-]{0,63}")
+_CREDENTIAL = re.compile(r"pass|pw|secret|token|key|user|auth|cred")
 _PROPERTY = re.compile(r"\s+(\S+)(?:\s++(.*\S))?\s*", re.ASCII)
 _WORD = re.compile(r"[!-~]{1,255}")
+_LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
 _FLAGS = frozenset({"shared", "disable"})
 _FOR_ALL = frozenset({"iscsi", "iscsidirect"})
 """Types that are shared whatever their section says."""
@@ -48,12 +53,33 @@ class ProxmoxStorage:
     disable: bool = False
 
 
+class Skipped(NamedTuple):
+    """A part of the file that was not read as a storage: its first line (from 1), and a sentence that says why."""
+
+    line: int
+    message: str
+
+
 @dataclass(frozen=True)
 class StorageCfg:
-    """What is taken of a file. `swallowed` are the lines (from 1) of headers that count for nothing, since no empty line is before them."""
+    """What is taken of a file. `swallowed` are the lines (from 1) of headers that count for nothing, since no empty line is before them.
+
+    `skipped` lists all other sections that are not among the storages.
+    """
 
     storages: tuple[ProxmoxStorage, ...] = ()
     swallowed: tuple[int, ...] = ()
+    skipped: tuple[Skipped, ...] = ()
+
+
+def lun_link(base: str) -> str:
+    """Return the name of the link in /dev/disk/by-id that a `base` refers to, or "" if its volume is not a LUN.
+
+    Proxmox VE names a LUN by channel, id and LUN number, followed by the link: `san:0.0.3.scsi-WWID`, or `san:0.0.3.dm-uuid-mpath-WWID`
+    where the map has no `scsi-` link.
+    """
+    match = _LUN_VOLUME.fullmatch(base.partition(":")[2])
+    return match[1] if match else ""
 
 
 def read_storage_cfg(text: str | bytes) -> StorageCfg:
@@ -69,8 +95,12 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
     for number, line in enumerate(decoded.split("\n"), start=1):
         reader.feed(number, line)
     reader.end()
-    found = list(reader.found.values())[: limit("storage_cfg_storages")]
-    return StorageCfg(tuple(found), tuple(reader.swallowed))
+    found, most, skipped = list(reader.found.values()), limit("storage_cfg_storages"), reader.skipped
+    skipped += [Skipped(storage.line, f"storage {storage.id} is skipped: only {most} storages are read") for storage in found[most:]]
+    if len(text) > limit("storage_cfg_bytes"):
+        message = f"the rest of the file is skipped: only {limit('storage_cfg_bytes'):,} bytes are read"
+        skipped.append(Skipped(decoded.count("\n") + 1, message))
+    return StorageCfg(tuple(found[:most]), tuple(reader.swallowed), tuple(sorted(skipped)))
 
 
 @dataclass
@@ -79,6 +109,7 @@ class _Reader:
 
     found: dict[str, ProxmoxStorage] = field(default_factory=dict)
     swallowed: list[int] = field(default_factory=list)
+    skipped: list[Skipped] = field(default_factory=list)
     inside: bool = False
     header: tuple[str, str, int] | None = None
     """Type, id and line of the section that is read; None in one that is left out."""
@@ -94,13 +125,19 @@ class _Reader:
         elif match := _HEADER.fullmatch(line):
             kind, name = match[1].lower(), match[2]
             self.inside, self.options = True, {}
-            self.header = (kind, name, number) if kind in TYPES and STORAGE_ID.fullmatch(name) and _WORD.fullmatch(name) else None
+            if not (STORAGE_ID.fullmatch(name) and _WORD.fullmatch(name)):
+                self.skipped.append(Skipped(number, "this storage is skipped: its ID is not valid"))
+            elif kind not in TYPES:
+                self.skipped.append(Skipped(number, _unknown_type(kind, name)))
+            else:
+                self.header = (kind, name, number)
+        elif _MALFORMED_HEADER.match(line):
+            self.skipped.append(Skipped(number, "this section is skipped: its first line must be `TYPE: ID`, without indentation"))
 
     def property(self, number: int, line: str) -> None:
         match = _PROPERTY.fullmatch(line)
         if match is None:
-            header = _HEADER.fullmatch(line)
-            if header is not None and header[1].lower() in TYPES:
+            if _HEADER.fullmatch(line):
                 self.swallowed.append(number)
         elif match[1] in TAKEN and match[1] not in self.options and (match[2] or match[1] in _FLAGS):
             self.options[match[1]] = match[2] or "1"
@@ -108,9 +145,17 @@ class _Reader:
     def end(self) -> None:
         if self.inside and self.header is not None:
             storage = _storage(*self.header, self.options)
-            self.found.pop(storage.id, None)
+            if earlier := self.found.pop(storage.id, None):
+                self.skipped.append(Skipped(earlier.line, f"storage {storage.id} is skipped: line {storage.line} defines it again"))
             self.found[storage.id] = storage
         self.inside, self.header, self.options = False, None, {}
+
+
+def _unknown_type(kind: str, name: str) -> str:
+    """Describe a section of an unknown type, without its words if the line may be a password that lost its indentation."""
+    if not _PLUGIN_TYPE.fullmatch(kind) or _CREDENTIAL.search(kind):
+        return "this section is skipped: Pathmesh does not know its type"
+    return f"storage {name} is skipped: Pathmesh does not know the type {kind}, which may belong to a plugin"
 
 
 def _storage(kind: str, name: str, line: int, options: Mapping[str, str]) -> ProxmoxStorage:

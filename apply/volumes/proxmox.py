@@ -12,7 +12,7 @@ import msgspec
 from apply.cells.storage import PROXMOX_PREFIX, GroupDetail
 from apply.config.model import Model, Storage
 from apply.host.path_identity import PathKind, parse
-from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.syntax.storage_cfg import ProxmoxStorage, lun_link
 from apply.volumes.group_health import Known, group_cell
 from store.codes.entry import Code
 from store.codes.maps import NOT_REPORTED
@@ -95,7 +95,7 @@ def never_seen(wwid: str, sight: Sight) -> bool:
 
 def named_lun(storage: ProxmoxStorage, model: Model) -> str:
     """The LUN that its `base` names, such as `san:0.0.1.dm-uuid-mpath-3600…`; "" if that is none, or not configured."""
-    name = storage.base.rpartition(".")[2]
+    name = lun_link(storage.base)
     for prefix in ("dm-uuid-mpath-", "scsi-"):
         if name.startswith(prefix) and _is_lun(name.removeprefix(prefix), model):
             return name.removeprefix(prefix)

@@ -46,6 +46,7 @@ _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
 _OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
 """Only we have it, so the rest of the line may be wrong."""
 _PROPERTY = re.compile(r"[ \t]+([^ \t=:]+)")
+_PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-")
 _OURS = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
 _LISTED = re.compile(r"#?/[^/\s]+/")
 _BOUND = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|eui\.|uuid\.|nvme\.)[!-~]{8,}")
@@ -87,7 +88,7 @@ def _sections_of(rows: list[str]) -> Kind | None:
         return None
     known = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
     options = {option_name(match[1]) for line in rows if (match := _PROPERTY.match(line)) and not match[1].startswith("#")}
-    return Kind.STORAGE_CFG if options - known or any(".scsi-" in line for line in rows) else Kind.SECTION_CONFIG
+    return Kind.STORAGE_CFG if options - known or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
 
 
 def read_file(kind: Kind, text: str) -> Settle | Sections:

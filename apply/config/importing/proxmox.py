@@ -4,7 +4,6 @@ That file stays Proxmox VE's, and LUNs, defaults and other storages stay as they
 `apply.syntax.storage_cfg` takes of it is seen here.
 """
 
-import re
 from collections.abc import Mapping
 
 from apply.config.importing.multipath_conf import Imported, Settle, Settled, settle
@@ -13,13 +12,10 @@ from apply.config.shared_models import Build
 from apply.config.sightings import Hosts
 from apply.options.wwid import read_wwid
 from apply.syntax.reader import Statement
-from apply.syntax.storage_cfg import ProxmoxStorage, read_storage_cfg
+from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg
 from store.codes.entry import Severity
 from store.document import STORAGE_PREFIX, Document
 from store.errors import UsageError
-
-_VOLUME = re.compile(r"(?:\d+\.)*(scsi-.+)")
-"""How Proxmox VE calls a LUN of an iSCSI storage: channel, id and LUN, then its link below /dev/disk/by-id."""
 
 
 def read_proxmox(text: str) -> Settle:
@@ -31,6 +27,8 @@ def read_proxmox(text: str) -> Settle:
         luns = _luns_below(file.storages)
         for storage in file.storages:
             _take(work, storage, document, luns)
+        for skipped in file.skipped:
+            work.note("import-storage", "", Statement("", None, skipped.line), skipped.message)
         for line in file.swallowed:
             message = "no empty line is before this section: Proxmox VE does not see it, and it is not taken"
             work.note("import-syntax", "", Statement("", None, line), message)
@@ -45,8 +43,7 @@ def _take(work: Imported, storage: ProxmoxStorage, document: Document, luns: Map
     if storage.nodes:
         options["nodes"] = ",".join(sorted(storage.nodes))
     if storage.type == "lvm":
-        base, _, volume = storage.base.partition(":")
-        wwid = _wwid_of(volume)
+        base, wwid = storage.base.partition(":")[0], _wwid_of(storage.base)
         options |= {"vgname": storage.vgname, "shared": "1" if storage.shared else "", "base": f"{base}:{wwid}" if wwid else ""}
         if storage.base and not wwid:
             work.note("import-base", key, at, f"storage {storage.id} is taken without its base, which names no LUN", severity=Severity.INFO)
@@ -55,7 +52,8 @@ def _take(work: Imported, storage: ProxmoxStorage, document: Document, luns: Map
         if luns.get(storage.id):
             options |= {"multipath": "1", "wwids": ",".join(sorted(luns[storage.id]))}
     else:
-        work.note("import-storage", "", at, f"storages of type {storage.type} are not for Pathmesh", severity=Severity.INFO)
+        message = f"storage {storage.id} is skipped: Pathmesh does not manage storages of type {storage.type}"
+        work.note("import-storage", "", at, message, severity=Severity.INFO)
         return
     present = document.get(key, {}).get("type", storage.type)
     if present != storage.type:
@@ -69,15 +67,14 @@ def _luns_below(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
     """The LUNs of each storage on which volume groups stand."""
     found: dict[str, set[str]] = {}
     for storage in storages:
-        base, _, volume = storage.base.partition(":")
-        if storage.type == "lvm" and (wwid := _wwid_of(volume)):
-            found.setdefault(base, set()).add(wwid)
+        if storage.type == "lvm" and (wwid := _wwid_of(storage.base)):
+            found.setdefault(storage.base.partition(":")[0], set()).add(wwid)
     return found
 
 
-def _wwid_of(volume: str) -> str:
-    match = _VOLUME.fullmatch(volume)
+def _wwid_of(base: str) -> str:
+    link = lun_link(base)
     try:
-        return read_wwid(match[1]) if match else ""
+        return read_wwid(link) if link else ""
     except UsageError:
         return ""

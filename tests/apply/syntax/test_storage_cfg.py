@@ -124,3 +124,16 @@ def test_what_is_written_is_read(options: dict[str, str], reverse: bool) -> None
     [storage] = read_storage_cfg("\n".join(["lvm: ab", *(reversed(lines) if reverse else lines)])).storages
     assert all(getattr(storage, key) == value for key, value in options.items())
     assert storage.type in BLOCK_TYPES
+
+
+def test_a_password_that_looks_like_a_header_is_listed_by_its_line_only() -> None:
+    found = read_storage_cfg("lvm: ab\n\npassword: hunter2\n")
+    assert [skipped.line for skipped in found.skipped] == [3] and "hunter2" not in repr(found)
+
+
+def test_storages_beyond_the_bounds_are_listed() -> None:
+    most = limit("storage_cfg_storages")
+    many = "".join(f"lvm: a{number}b\n\n" for number in range(most + 1))
+    assert [skipped.line for skipped in read_storage_cfg(many).skipped] == [2 * most + 1]
+    [rest] = read_storage_cfg("lvm: ab\n\n#" + "x" * limit("storage_cfg_bytes") + "\nlvm: cd\n").skipped
+    assert rest.line == 3 and "the rest of the file" in rest.message

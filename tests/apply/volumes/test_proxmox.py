@@ -135,3 +135,8 @@ def test_each_node_may_have_its_own_of_a_name() -> None:
 )
 def test_the_lun_that_a_base_names(base: str, wwid: str) -> None:
     assert named_lun(ProxmoxStorage("lvm", "ab", base=base), MODEL) == wwid
+
+
+def test_a_base_can_name_a_wwid_that_contains_a_dot() -> None:
+    wwid = "eui.0025385b71b0a1c2"
+    assert named_lun(ProxmoxStorage("lvm", "ab", base=f"san:0.0.1.dm-uuid-mpath-{wwid}"), build({f"wwid/{wwid}": {}}, {})) == wwid

@@ -128,10 +128,34 @@ def test_storages_of_proxmox() -> None:
         "storage/vmdata": {"type": "lvm", "vgname": "vmdata", "shared": "1", "nodes": "n1,n2", "base": f"san:{A}"},
     }
     assert [(note.line, note.message.partition(": ")[2]) for note in told] == [
-        (1, "storages of type dir are not for Pathmesh"),
-        (5, "storages of type cifs are not for Pathmesh"),
+        (1, "storage local is skipped: Pathmesh does not manage storages of type dir"),
+        (5, "storage share is skipped: Pathmesh does not manage storages of type cifs"),
     ]
     assert "geheim" not in str((changes, told))
+
+
+@pytest.mark.parametrize("link", ["scsi-", "dm-uuid-mpath-"])
+def test_a_base_names_its_lun_by_either_link(link: str) -> None:
+    group = f"lvm: guests\n\tvgname guests\n\tbase san:0.0.12.{link}{A}\n"
+    assert kind_of(group) is Kind.STORAGE_CFG
+    changes, told = brought(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
+    assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(told)) == (f"san:{A}", A, [])
+
+
+def test_every_skipped_storage_is_listed_with_its_line() -> None:
+    sections = [
+        "vendor_plugin: flash\n\ttoken geheim\n",
+        "lvm: twice\n\tvgname first\n",
+        "lvm: 1bad\n\tvgname bad\n",
+        "lvm: two words\n\tvgname bad\n",
+        "  lvm: indented\n\tvgname bad\n",
+        "lvm: twice\n\tvgname second\n\tcontent images\nlinstor: attached\n",
+    ]
+    changes, told = brought("\n".join(sections), DOCUMENT)
+    assert changes == {"storage/twice": {"type": "lvm", "vgname": "second"}}
+    assert [note.line for note in told] == [1, 4, 7, 10, 13, 19]
+    assert "flash" in told[0].message and "vendor_plugin" in told[0].message and "line 16" in told[1].message
+    assert "geheim" not in str(told)
 
 
 def as_json(document: Document) -> str:
