@@ -18,12 +18,12 @@ from agent.node import Node
 from apply.config.effects import effects, named
 from apply.config.importing.bounds import check_size
 from apply.config.importing.kinds import Kind, kind_of, read_file
-from apply.config.importing.own_format import Sections
+from apply.config.importing.own_format import Sections, merged
 from apply.config.model import Model
 from apply.config.sightings import Hosts
 from apply.options.problems import Problem
 from store.codes.entry import Severity
-from store.document import OVERRIDES, WWID_PREFIX, Changes
+from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import UsageError
 
 
@@ -46,8 +46,8 @@ async def post_import(node: Node, request: Request) -> Response:
         if isinstance(found, Sections):
             if not found.sections:
                 raise NoSection("there is no section in it: nothing to take over", "")
-            changes: Changes = headers_by_wwid(found.sections, node.picture)
-            notes: Sequence[Problem] = (*found.notes, *found.staying(changes, config.document))
+            changes, kept = merged(headers_by_wwid(found.sections, node.picture), config.document)
+            notes: Sequence[Problem] = (*found.notes, *kept, *found.staying(changes, config.document))
         else:
             changes, notes = await aside(found, config.document, hosts, models)
             if kind in (Kind.BINDINGS, Kind.WWIDS) and notes and not changes:

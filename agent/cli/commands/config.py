@@ -132,7 +132,7 @@ def import_file(console: Console, source: str, write: Write) -> None:
     \b
     Files that are known:
     multipath.conf       defaults and multipath sections become options, the others are added to the overrides
-    SectionConfig, JSON  what `config export` writes, also with --json: each entry takes the place of the one that is there
+    SectionConfig, JSON  what `config export` writes, also with --json: options are added or changed, and an entry's other options are kept
     bindings             of /etc/multipath: the names become aliases of LUNs that have none
     wwids                of /etc/multipath: LUNs that a node sees are added
     storage.cfg          of Proxmox VE: volume groups and iSCSI targets become storages

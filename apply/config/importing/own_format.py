@@ -1,4 +1,4 @@
-"""Configurations of our own, as text or as JSON: each section of the file takes the place of the one that is there."""
+"""Configurations of our own, as text or as JSON: each section of the file is merged into the existing entry."""
 
 import json
 from collections.abc import Iterator, Mapping
@@ -11,7 +11,7 @@ from apply.options.option import Scope
 from apply.options.problems import Problem, shown
 from apply.options.written import option_name, option_texts, option_value
 from store.codes.entry import Severity
-from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, config_keys
+from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, listed
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, Parsed, Section, parse, to_document
 from store.text import InvalidText, Issue
@@ -35,13 +35,40 @@ class Sections:
             )
 
 
+def merged(sections: Document, document: Document) -> tuple[Changes, list[Problem]]:
+    """Return the changes that add the file's options to the existing entries, and notes on the options that the file does not mention.
+
+    `sections` are a file's sections with each LUN under its WWID. A storage that changes its type is replaced, because the options
+    of one type do not apply to another.
+    """
+    changes: dict[str, Options] = {}
+    kept, notes = [], []
+    for key, options in sections.items():
+        existing, mentioned = document.get(key, {}), set(map(option_name, options))
+        others = {name: value for name, value in existing.items() if name not in mentioned}
+        if others and key.startswith(STORAGE_PREFIX) and options.get("type") != existing.get("type"):
+            message = f"storage {key.removeprefix(STORAGE_PREFIX)} changes its type and loses these options: {', '.join(sorted(others))}"
+            notes.append(Problem("import-replaces", key, message, severity=Severity.WARNING))
+            others = {}
+        elif others:
+            kept.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
+        changes[key] = {**others, **options}
+    if kept:
+        message = f"options that the file does not mention are kept: {listed(kept, 3)}"
+        notes.append(Problem("import-keeps", "", message, severity=Severity.INFO))
+    return changes, notes
+
+
 def read_section_config(text: str) -> Sections:
     """A SectionConfig text, read leniently. Raises InvalidText with every line that cannot be."""
     parsed = parse(text, lenient=True)
     if parsed.issues:
         raise InvalidText(all_issues(parsed))
     notes = tuple(Problem("import-syntax", "", f"line {n.line}: {n.message}", severity=Severity.WARNING, line=n.line) for n in parsed.notes)
-    return Sections(to_document(parsed), notes, places(parsed.sections))
+    # The parser drops `disable 0`, which in an import must enable an entry that is disabled.
+    mention_disable = {section.key for section in parsed.sections if "disable" in section.places}
+    sections = {key: {"disable": "0", **options} if key in mention_disable else options for key, options in to_document(parsed).items()}
+    return Sections(sections, notes, places(parsed.sections))
 
 
 def all_issues(parsed: Parsed) -> list[Issue]:
@@ -92,7 +119,7 @@ def read_json(text: str) -> Sections | str:
         if key in sections:
             raise _no_json(f"{place}: {key} is there twice")
         if "options" not in each:
-            raise _no_json(f"{place}: `options` is missing, and without it all that the entry has would go")
+            raise _no_json(f"{place}: `options` is missing")
         options = each["options"]
         if not isinstance(options, dict) or not all(isinstance(item, str | int) for item in options.values()):
             raise _no_json(f"{place}.options: expected an object of texts and numbers")

@@ -3,6 +3,8 @@
 import json
 from typing import Any
 
+import pytest
+
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 CONF = f"""\
 defaults {{
@@ -48,12 +50,39 @@ def test_overrides_that_are_there_stay(api: Any) -> None:
     assert api.get("/v1/overrides")["text"] == 'devices {\n}\nblacklist {\n\tdevnode "^ram"\n}\n'
 
 
-def test_a_foreign_section_config_replaces_the_configuration(api: Any) -> None:
+def test_a_foreign_section_config_is_merged_into_the_configuration(api: Any) -> None:
     imported(api, CONF)
     done = imported(api, f"defaults: anything\n  polling-interval 7\n\nwwid: {WWID}\n  comment x\n")
-    assert done["format"] == "section-config" and [note["line"] for note in done["notes"]] == [1]
+    assert done["format"] == "section-config" and [note["code"] for note in done["notes"]] == ["import-syntax", "import-keeps"]
+    assert done["notes"][0]["line"] == 1 and done["notes"][1]["message"].endswith(f"are kept: {WWID} (alias)")
     assert api.get("/v1/config/defaults")["options"] == {"polling-interval": "7"}
-    assert api.get(f"/v1/config/wwids/{WWID}")["options"] == {"comment": "x"}
+    assert api.get(f"/v1/config/wwids/{WWID}")["options"] == {"alias": "pool", "comment": "x"}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"defaults: global\n\tPolling_Interval 7\n\nwwid: naa.{WWID[1:]}\n\tdisable 0\n",
+        json.dumps(
+            {"sections": [{"type": "defaults", "options": {"polling_interval": 7}}, {"wwid": WWID.upper(), "options": {"disable": False}}]}
+        ),
+    ],
+    ids=["section-config", "json"],
+)
+def test_options_that_a_file_does_not_mention_are_kept(api: Any, text: str) -> None:
+    imported(api, f"defaults: global\n\tno-path-retry 12\n\tpolling-interval 5\n\nwwid: {WWID}\n\talias pool\n\tdisable 1\n")
+    imported(api, text)
+    assert api.get("/v1/config/defaults")["options"] == {"no-path-retry": "12", "polling-interval": "7"}
+    assert api.get(f"/v1/config/wwids/{WWID}")["options"] == {"alias": "pool"}
+    assert imported(api, text)["edit"] is None
+
+
+def test_a_storage_keeps_its_options_unless_its_type_changes(api: Any) -> None:
+    imported(api, "lvm: data\n\tvgname data\n\tshared 1\n")
+    imported(api, "lvm: data\n\tnodes n1\n")
+    assert api.get("/v1/config/storages/data")["options"] == {"vgname": "data", "shared": "1", "nodes": "n1"}
+    [note] = imported(api, "multipath: data\n")["notes"]
+    assert note["severity"] == "warning" and note["message"].endswith("loses these options: nodes, shared, vgname")
 
 
 def test_an_import_is_guarded_like_every_write(api: Any) -> None:
@@ -90,7 +119,9 @@ def test_a_file_from_elsewhere_leaves_what_it_does_not_speak_of(api: Any) -> Non
     assert [note["message"] for note in done["notes"]] == [f"what the file does not name stays: defaults, {WWID}"]
     done = imported(api, "dir: local\n\tpath /var/lib/vz\n\nlvm: vmdata\n\tvgname vmdata\n\tcontent images\n")
     assert done["changed"] == ["storage/vmdata"] and done["format"] == "storage.cfg"
-    assert [note["message"] for note in done["notes"]] == ["line 1, column 1: storages of type dir are not for Pathmesh"]
+    assert [note["message"] for note in done["notes"]] == [
+        "line 1, column 1: storage local is skipped: Pathmesh does not manage storages of type dir"
+    ]
 
 
 def test_an_export_in_json_is_taken(api: Any) -> None:
