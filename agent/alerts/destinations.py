@@ -26,6 +26,7 @@ from urllib.parse import SplitResult, unquote_to_bytes, urlsplit
 
 import msgspec
 
+from agent.alerts.host_name import full_host_name
 from agent.alerts.message import Message
 from agent.settings.file import AlertsSettings
 from agent.settings.kinds import is_url
@@ -72,8 +73,9 @@ def destinations(settings: AlertsSettings, cluster: str, seconds: float) -> list
 
 
 def _mail(settings: AlertsSettings, to: str, message: Message, seconds: float) -> None:
-    sender = settings.mail_from or f"pathmesh@{socket.gethostname()}"
-    domain = sender.partition("@")[2] or socket.gethostname()
+    own_name = full_host_name()
+    sender = settings.mail_from or f"pathmesh@{own_name}"
+    domain = sender.partition("@")[2] or own_name
     mail = EmailMessage(SMTP)
     mail["From"], mail["To"], mail["Subject"] = sender, to, message["subject"]
     mail["Date"], mail["Message-ID"] = formatdate(localtime=True), make_msgid(domain=domain)
@@ -82,7 +84,7 @@ def _mail(settings: AlertsSettings, to: str, message: Message, seconds: float) -
     host, _, port = settings.smtp.rpartition(":")
     connect = partial(smtplib.SMTP_SSL, context=ssl.create_default_context()) if settings.encryption == "tls" else smtplib.SMTP
     try:
-        with contextlib.closing(connect(host.strip("[]"), int(port), domain, timeout=seconds)) as server:
+        with contextlib.closing(connect(host.strip("[]"), int(port), own_name, timeout=seconds)) as server:
             _log_in(server, settings)
             server.send_message(mail, sender, [to])
             with contextlib.suppress(OSError):  # it has taken the mail

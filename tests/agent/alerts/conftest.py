@@ -21,9 +21,11 @@ class Mailbox:
         [self.port] = free_ports(1)
         self.address = f"127.0.0.1:{self.port}"
         self.got: list[Any] = []
+        self.greetings: list[str] = []
         self.answer = "250 OK"
 
-    async def handle_DATA(self, _server: Any, _session: Any, envelope: Any) -> str:
+    async def handle_DATA(self, _server: Any, session: Any, envelope: Any) -> str:
+        self.greetings.append(session.host_name)
         self.got.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
         return self.answer
 

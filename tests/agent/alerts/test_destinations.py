@@ -3,6 +3,7 @@
 import json
 import socket
 import ssl
+import threading
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
@@ -16,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from agent.alerts.destinations import NotSent, destinations
+from agent.alerts.host_name import full_host_name
 from agent.settings.file import AlertsSettings, check, effective
 
 MESSAGE = {"subject": "größer", "text": "ä\n.\nend\n"}
@@ -58,6 +60,55 @@ async def test_mail(mailbox: Any) -> None:
     assert "no STARTTLS" in await tried(mail_to=["root"], smtp=box.address, smtp_tls="starttls") and len(box.got) == 1
     box.answer = "554 s3cret"
     assert "refused the mail (554)" in await tried(mail_to=["root"], smtp=box.address)
+
+
+def name_service(monkeypatch: pytest.MonkeyPatch, canonical: str, *aliases: str) -> None:
+    """Call this host `rack7`, with these names in its hosts file. An empty canonical name is not found."""
+    resolve = socket.getaddrinfo
+
+    def getaddrinfo(host: str, *rest: Any, **options: Any) -> Any:
+        if host != "rack7":
+            return resolve(host, *rest, **options)
+        assert threading.current_thread() is not threading.main_thread()
+        if not canonical:
+            raise socket.gaierror(socket.EAI_NONAME, "not found")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, canonical, ("127.0.1.1", 0))]
+
+    monkeypatch.setattr(socket, "gethostname", lambda: "rack7")
+    monkeypatch.setattr(socket, "getaddrinfo", getaddrinfo)
+    monkeypatch.setattr(socket, "gethostbyaddr", lambda _: (canonical, list(aliases), ["127.0.1.1"]))
+
+
+@pytest.mark.anyio
+async def test_the_default_sender_and_the_greeting_use_the_full_host_name(mailbox: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    box = mailbox()
+    name_service(monkeypatch, "rack7.lab.example", "rack7")
+    assert not await tried(mail_to=["root"], smtp=box.address)
+    assert not await tried(mail_to=["root"], smtp=box.address, mail_from="san@example.org")
+    assert [each["From"] for each in box.got] == ["pathmesh@rack7.lab.example", "san@example.org"]
+    assert box.greetings == ["rack7.lab.example"] * 2
+
+
+@pytest.mark.parametrize(
+    ("names", "full"),
+    [
+        (("rack7", "rack7.lab.example"), "rack7.lab.example"),
+        (("localhost.localdomain", "localhost", "rack7.lab.example", "rack7"), "rack7.lab.example"),
+        (("localhost", "localhost.localdomain", "rack7"), "rack7"),
+        (("",), "rack7"),
+    ],
+)
+def test_the_full_host_name_is_never_that_of_localhost(monkeypatch: pytest.MonkeyPatch, names: tuple[str, ...], full: str) -> None:
+    name_service(monkeypatch, *names)
+    assert full_host_name() == full
+
+
+def test_a_name_service_that_hangs_does_not_hold_up_the_mail(monkeypatch: pytest.MonkeyPatch) -> None:
+    released = threading.Event()
+    monkeypatch.setattr(socket, "gethostname", lambda: "rack7")
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: released.wait(30) and [(0, 0, 0, "rack7.lab.example")])
+    assert full_host_name(0.01) == "rack7"
+    released.set()
 
 
 @pytest.mark.anyio
