@@ -28,7 +28,7 @@ from store.records import Records
 
 SETTLE_SECONDS = 0.3
 """From news to the look at them: what one cable does to several nodes is one message."""
-BUSY_SECONDS, IDLE_SECONDS = 1.0, 10.0
+BUSY_SECONDS, IDLE_SECONDS = 0.7, 10.0
 """Between two looks without news: while something waits for its time, and else."""
 START_SECONDS = 10.0
 """How long an agent that starts waits for members that it does not hear: they may know what was sent meanwhile."""
@@ -59,7 +59,7 @@ class Alerts:
         self._survey = Survey(node)
         self._watch = Watch(settings.grace_seconds)
         self._outlets = [
-            _Outlet(each, Schedule(node.birth.name, settings.gather_seconds, settings.remind_seconds))
+            _Outlet(each, Schedule(node.birth.name, settings.gather_seconds, settings.remind_seconds, settings.grace_seconds))
             for each in destinations(settings, node.birth.cluster_name, limit("alert_seconds"))
         ]
         self._own = OwnFindings()
@@ -101,7 +101,7 @@ class Alerts:
     async def _look(self, group: asyncio.TaskGroup) -> bool:
         """Begin to send what is due; whether something waits for its time."""
         seen, now = await self._survey.take(), time.monotonic()
-        situation = self._watch.look(seen.troubles, seen.lives, now, healthy=seen.healthy)
+        situation = self._watch.look(seen.troubles, seen.lives, now, healthy=seen.healthy, maintenance=self._node.picture.maintenance())
         self._own = OwnFindings(sorted({each.code for each in standing(self._node) if each.severity is not Severity.INFO}))
         heard = {name for name, reporter in self._node.picture.reporters().items() if reporter in _HEARD}
         speaks = self._speaks(now)
@@ -155,7 +155,6 @@ class Alerts:
             else:
                 log.info("alert sent", destination=label, kind=due.occasion.value)
                 outlet.schedule.worked(due, time.monotonic(), time.time())
-                outlet.fault = ""
         self._tell()
         self._wake.set()
         await self._keep()
@@ -164,7 +163,7 @@ class Alerts:
     def _tell(self) -> None:
         cells = [Cell(DESTINATION, each.destination.id, "healthy", detail=each.schedule.report.told()) for each in self._outlets]
         cells.append(Cell(*AGENT, "healthy", detail=self._own.told()))
-        self._node.host.tell_also(cells, [each.fault for each in self._outlets if each.fault])
+        self._node.host.tell_also(cells, [each.fault for each in self._outlets if each.schedule.failing])
 
     async def _keep(self) -> None:
         """A disk that takes nothing holds up no alert: at worst one is repeated after a restart."""
@@ -181,4 +180,9 @@ class Alerts:
 
 
 def _waits(outlet: _Outlet, situation: Situation) -> bool:
-    return outlet.schedule.report.sent.marks != situation.marks({}, situation.troubles)
+    last_marks = outlet.schedule.report.sent.marks
+    return (
+        outlet.schedule.waiting
+        or (bool(last_marks) and situation.settling)
+        or last_marks != situation.marks(last_marks, situation.troubles)
+    )

@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 from agent.alerts.schedule import Due, Occasion
 from agent.alerts.troubles import Trouble
-from agent.judgement.rank import LAST_PATH, PLENTY, paths_rank
+from agent.judgement.rank import LAST_PATH, PLENTY, is_last_path, paths_rank
 from agent.judgement.wording import in_brief
 from agent.picture.cell_view import iso
 from store.codes.entry import Severity
@@ -18,7 +18,7 @@ _NAMED = 8
 _SUBJECT_CHARACTERS = 200
 _OPENINGS = {
     Occasion.PROBLEM: "Something needs your attention.",
-    Occasion.CHANGE: "Things have changed since the last message. This is what stands now.",
+    Occasion.CHANGE: "Status changed. Current problems:",
     Occasion.REMINDER: "Nothing has changed since the last message.",
     Occasion.RESOLVED: "All is well again. There is nothing to do.",
     Occasion.TEST: "This is a test: alerts arrive here. There is nothing to do.",
@@ -58,8 +58,8 @@ def compose(due: Due, origin: Origin, wall: float) -> Message:
         "more_findings": len(findings[most:]),
         "passed": _findings(due.passed, origin)[:most],
     }
-    subject = _printable(_subject(message))[:_SUBJECT_CHARACTERS]
-    return {**message, "subject": subject, "text": "".join(f"{_printable(line)}\n" for line in _lines(message))}
+    subject = _printable(_subject(message, due, origin))[:_SUBJECT_CHARACTERS]
+    return {**message, "subject": subject, "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due))}
 
 
 def _urgency(trouble: Trouble) -> tuple[object, ...]:
@@ -81,19 +81,36 @@ def _luns(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
     ]
 
 
-def _subject(message: Message) -> str:
+def _subject(message: Message, due: Due, origin: Origin) -> str:
     head = f"[pathmesh {message['cluster']}]"
-    if not message["findings"]:
-        return f"{head} test from {message['node']}" if message["kind"] == Occasion.TEST else f"{head} all is well again"
-    still = "still " if message["kind"] == Occasion.REMINDER else ""
-    others = len(message["findings"]) + message["more_findings"] - 1
-    more = f" (and {others} more)" if others else ""
-    last = f"{LAST_PATH}: " if message["luns"] and message["luns"][0]["usable"] == 1 else ""
-    return f"{head} {still}{message['severity'].upper()}: {last}{message['findings'][0]['message']}{more}"
+    if due.occasion is Occasion.TEST:
+        return f"{head} test from {message['node']}"
+    if not due.troubles:
+        return f"{head} no problems outside maintenance" if message["maintenance"] else f"{head} all is well again"
+    still = "improved, but still " if due.improved else "still " if due.occasion is Occasion.REMINDER else ""
+    return f"{head} {still}{message['severity'].upper()}: {_headline(due.troubles, message['severity'], origin)}"
 
 
-def _lines(message: Message) -> Iterator[str]:
-    yield _OPENINGS[message["kind"]]
+def _headline(troubles: Sequence[Trouble], severity: str, origin: Origin) -> str:
+    """Return the most urgent problem of this severity. "One path left" is said only of the LUNs and nodes of which it is true."""
+    worst = [each for each in troubles if each.finding.severity.value == severity]
+    on_last_path = [each for each in worst if each.paths is not None and is_last_path(each.paths.state, each.paths.usable)]
+    last = bool(on_last_path) and min(worst, key=_urgency) in on_last_path
+    first = _findings(on_last_path if last else worst, origin)[0]
+    named = {(name, node) for name in first["ids"] or [""] for node in first["nodes"] or [""]}
+    rest = [each for each in troubles if each.finding.code != first["code"] or (next(iter(each.finding.ids), ""), each.node) not in named]
+    others = len(_findings(rest, origin))
+    return f"{f'{LAST_PATH}: ' if last else ''}{first['message']}{f' (and {others} more)' if others else ''}"
+
+
+def _opening(message: Message, due: Due) -> str:
+    if not due.troubles and message["maintenance"] and due.occasion is not Occasion.TEST:
+        return "The nodes that are not in maintenance have no problems."
+    return "The status has improved. Remaining problems:" if due.improved else _OPENINGS[due.occasion]
+
+
+def _lines(message: Message, due: Due) -> Iterator[str]:
+    yield _opening(message, due)
     if message["cut_off_from"]:
         yield from (
             "",

@@ -29,10 +29,14 @@ class Sent(Detail, frozen=True):
 
 
 class Report(Detail, frozen=True):
-    """One destination on one node. `failed` is 0 if its last try worked; else higher than that of all who failed before."""
+    """One destination on one node. `failed` is 0 if its last try worked; else higher than that of all who failed before.
+
+    `cleared` says that the destination has accepted a message, from any node, since the failures up to that number.
+    """
 
     sent: Sent = msgspec.field(default_factory=Sent)
     failed: _Count = 0
+    cleared: _Count | msgspec.UnsetType = msgspec.UNSET
 
 
 class OwnFindings(Detail, frozen=True):

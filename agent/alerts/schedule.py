@@ -9,6 +9,11 @@ from itertools import islice
 from math import inf
 from typing import NamedTuple
 
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from agent.alerts.changes import Change
+from agent.alerts.pending import Pending
 from agent.alerts.report import Marks, Report, Sent
 from agent.alerts.troubles import SILENT, Situation, Trouble
 from store.limits import limit
@@ -17,6 +22,14 @@ RETRY_SECONDS = 30.0
 """Between two tries, where every node's last one failed."""
 MEETING_SECONDS = 5.0
 """Nothing is sent for so long after the first word from a partition's other side: its nodes come back one by one."""
+CONFIRM_SECONDS = 2.0
+"""How long a new problem waits for the other nodes' reports, so that a fault on all nodes is not blamed on the first to report it."""
+ERROR_GAP_SECONDS = 10.0
+"""The minimum time between two alerts with errors, so that a spreading outage does not send one alert per LUN."""
+MIN_RECOVERY_SECONDS = 5.0
+"""A partial recovery is reported after it has made no progress for the grace time, and at least for this long."""
+FLAPPING_SECONDS = 600.0
+"""How long a flapping LUN must stay better before that is reported. Otherwise each flap would send two alerts."""
 
 
 class Occasion(StrEnum):
@@ -30,12 +43,16 @@ class Occasion(StrEnum):
 
 
 class Due(NamedTuple):
-    """A message that is to be sent now; `passed` is what came and went since the last."""
+    """A message that is to be sent now; `passed` is what came and went since the last.
+
+    `improved` means that nothing is worse than in the last message.
+    """
 
     occasion: Occasion
     marks: Marks
     troubles: Sequence[Trouble] = ()
     passed: Sequence[Trouble] = ()
+    improved: bool = False
 
 
 def sender(reports: Mapping[str, Report]) -> str:
@@ -44,9 +61,9 @@ def sender(reports: Mapping[str, Report]) -> str:
 
 
 class Schedule:
-    """One destination as the node `name` sees it. `gather` and `remind` are seconds after a message."""
+    """One destination as the node `name` sees it. `gather` and `remind` are seconds after a message; `grace` is as in `Watch`."""
 
-    def __init__(self, name: str, gather: float, remind: float) -> None:
+    def __init__(self, name: str, gather: float, remind: float, grace: float = 30.0) -> None:
         self.report = Report()
         self._name = name
         self._gather = gather
@@ -56,7 +73,25 @@ class Schedule:
         self._failed = 0
         """The highest number of a failed try that was seen, at `_failed_at`."""
         self._failed_at = -inf
-        self._untold: dict[str, Sequence[Trouble]] = {}
+        self._earlier_failures = 0
+        """The highest number of a failed try that did not concern the message that is pending now."""
+        self._pending = Pending()
+        self._delays = {
+            Change.NEW_ERROR: CONFIRM_SECONDS,
+            Change.WORSE: CONFIRM_SECONDS,
+            Change.BETTER: max(grace, MIN_RECOVERY_SECONDS),
+            Change.BETTER_BUT_FLAPPING: FLAPPING_SECONDS,
+        }
+
+    @property
+    def failing(self) -> bool:
+        """Whether this node's last try failed, and the destination is not known to have worked since."""
+        return self.report.failed > (self.report.cleared or 0)
+
+    @property
+    def waiting(self) -> bool:
+        """Whether a change has not been reported yet."""
+        return self._pending.change is not None
 
     def learn(self, sent: Sent, age: float, now: float) -> None:
         """Take note of a message that another node, or an earlier life of this one, sent `age` seconds ago."""
@@ -66,53 +101,75 @@ class Schedule:
                 ours = {key: mark for key, mark in known.marks.items() if f"{key.partition(' ')[0]} {SILENT}" in sent.marks}
                 marks = dict(islice({**sent.marks, **ours}.items(), limit("alert_marks") + 1))
                 sent, self._met_at = Sent(sent.number, sent.by, sent.at, marks), now
-            self.report = Report(sent, self.report.failed)
+            self.report = replace(self.report, sent=sent)
             self._sent_at = max(self._sent_at, now - max(age, 0))
-            self._untold = {}
+            self._pending.sent()
 
     def due(self, situation: Situation, others: Mapping[str, Report], heard: Collection[str], now: float) -> Due | None:
         """What this node has to send now. `others` are the reports of the other nodes that have this destination."""
         everybody = {**others, self._name: self.report}
         able = {name: report for name, report in everybody.items() if name in heard} or {self._name: self.report}
-        if (failed := max(report.failed for report in everybody.values())) > self._failed:
-            self._failed, self._failed_at = failed, now
-        chosen = sender(able)
-        if chosen != self._name and not able[chosen].failed:
-            self._untold = {}
+        chosen, meeting = sender(able), now - self._met_at < MEETING_SECONDS
+        self._pending.update(situation, self.report.sent.marks, now, remember=not meeting)
+        self._note_failures(everybody.values(), now)
+        if chosen != self._name or meeting or (self.failing and now - self._failed_at < RETRY_SECONDS):
             return None
-        told = self.report.sent.marks
-        marks = situation.marks(told, situation.ripe)
-        for key in situation.ripe.intersection(marks).difference(told):
-            if len(self._untold) < limit("alert_marks") and now - self._met_at >= MEETING_SECONDS:
-                self._untold[key] = situation.troubles[key]
-        if chosen != self._name or now - self._met_at < MEETING_SECONDS or (self.report.failed and now - self._failed_at < RETRY_SECONDS):
-            return None
-        return self._message(situation, marks, now - self._sent_at)
+        return self._message(situation, now)
 
-    def _message(self, situation: Situation, marks: Marks, waited: float) -> Due | None:
-        told = self.report.sent.marks
-        passed = [each for key, alike in self._untold.items() if key not in situation.troubles for each in alike]
-        changed = marks != told or bool(passed)
-        if told and waited < (self._gather if changed else self._remind):
+    def _note_failures(self, reports: Collection[Report], now: float) -> None:
+        cleared = max(report.cleared or 0 for report in reports)
+        self.report = replace(self.report, cleared=cleared or UNSET)  # passed on, so that a restarted node numbers its failures above it
+        if (failed := max(cleared, *(report.failed for report in reports))) > self._failed:
+            self._failed, self._failed_at = failed, now
+        if not self.waiting:
+            self._earlier_failures = self._failed
+            # The node takes its turn again, so that a fault of its own shows again. With a message pending, two nodes would send it.
+            if self.report.failed and not self.failing:
+                self.report = replace(self.report, failed=0)
+
+    def _message(self, situation: Situation, now: float) -> Due | None:
+        last_marks, pending = self.report.sent.marks, self._pending
+        if not self._is_time(situation, now):
             return None
-        if situation.settling and marks.items() < told.items() and not passed and waited < self._remind:
-            return None  # good news alone, and more of it may follow
-        if not marks:
-            return Due(Occasion.RESOLVED, {}, (), passed) if changed and situation.well else None
-        if situation.troubles.keys().isdisjoint(marks):
-            return None  # nothing is known to be wrong, nor to be over
-        troubles = [each for key, alike in situation.troubles.items() if key in situation.nearly or key in told for each in alike]
-        occasion = Occasion.PROBLEM if not told else Occasion.CHANGE if changed else Occasion.REMINDER
-        return Due(occasion, situation.marks(told, situation.nearly), troubles, passed)
+        listed = [key for key in situation.troubles if key in situation.nearly or key in last_marks]
+        marks = situation.marks_after(last_marks, listed)
+        if not pending.current:
+            if not self.waiting or not situation.well or not all(map(situation.in_maintenance, marks)):
+                return None  # nothing is known to be wrong, nor to be over
+            return Due(Occasion.CHANGE if marks else Occasion.RESOLVED, marks, (), pending.passed)
+        occasion = Occasion.PROBLEM if not last_marks else Occasion.CHANGE if self.waiting else Occasion.REMINDER
+        troubles = [each for key in listed for each in situation.troubles[key]]
+        improved = pending.change in (Change.BETTER, Change.BETTER_BUT_FLAPPING) and situation.ripe.issuperset(listed)
+        return Due(occasion, marks, troubles, pending.passed, improved)
+
+    def _is_time(self, situation: Situation, now: float) -> bool:
+        """Return whether the pending change has lasted long enough, and enough time has passed since the last message."""
+        pending, waited = self._pending, now - self._sent_at
+        change = pending.change
+        if change is None:
+            return waited >= self._remind
+        overdue = waited >= self._remind + self._delays[change] and now - pending.oldest >= FLAPPING_SECONDS
+        if not overdue and (pending.unconfirmed or (situation.settling and change is Change.BETTER)):
+            return False  # more good news may follow
+        if not pending.current:
+            return waited >= self._gather
+        if not overdue and now - pending.since < self._delays[change]:
+            return False
+        if change is Change.NEW_ERROR:
+            return not pending.error_reported or waited >= min(self._gather, ERROR_GAP_SECONDS)
+        return waited >= self._gather or all(map(situation.in_maintenance, self.report.sent.marks))
 
     def worked(self, due: Due, now: float, wall: float) -> None:
         """The destination took the message. A test changes nothing of what it was told."""
-        sent = self.report.sent
-        if due.occasion is not Occasion.TEST:
-            sent, self._sent_at, self._untold = Sent(sent.number + 1, self._name, int(wall), due.marks), now, {}
-        self.report = Report(sent)
+        sent, is_test = self.report.sent, due.occasion is Occasion.TEST
+        if not is_test:
+            sent, self._sent_at = Sent(sent.number + 1, self._name, int(wall), due.marks), now
+            self._pending.sent(due.troubles, due.passed)
+        # Delivering the very message that another node could not deliver points to a fault of that node, which must stay visible.
+        cleared = max(self.report.cleared or 0, self._failed if is_test or self.report.failed else self._earlier_failures)
+        self.report = Report(sent, cleared=cleared or UNSET)
 
     def failed(self, now: float) -> None:
         """A try failed: it is the next node's turn."""
         self._failed, self._failed_at = self._failed + 1, now
-        self.report = Report(self.report.sent, self._failed)
+        self.report = replace(self.report, failed=self._failed)

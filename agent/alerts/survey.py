@@ -7,6 +7,7 @@ from typing import NamedTuple
 from agent.alerts.report import AGENT, OwnFindings
 from agent.alerts.troubles import Paths, Trouble
 from agent.judgement.cluster import RESOURCES
+from agent.judgement.redundancy import WITH_PATHS
 from agent.node import Node
 from agent.picture.cell_view import failed_paths
 from agent.reports.judged import judgement
@@ -64,11 +65,16 @@ class Survey:
     def _of_row(self, row: Row) -> list[Trouble]:
         known = self._read.get((row.kind, row.id))
         if known is None or known[0] is not row:
-            cells = row.nodes if row.kind == MULTIPATH_MAP else {}
-            # A cell that recovers has the reasons of before beside the paths of now: that would read as another fault.
+            cells = row.nodes if row.kind in WITH_PATHS else {}
+            # A recovering cell mixes its former reasons with the current paths and flags, which would look like a new problem.
             recovering = {name for name, shown in cells.items() if RECOVERING in shown.reasons}
-            held = {each.finding.nodes: each.paths for each in (known[1] if known else ()) if each.node in recovering}
-            found = [Trouble(each, held.get(each.nodes) or _paths(cells.get("".join(each.nodes)))) for each in _by_node(row.findings)]
+            found = [each._replace(recovering=True) for each in (known[1] if known else ()) if each.node in recovering]
+            held = {each.node for each in found}
+            found += [
+                Trouble(each, _paths(cells.get(node)), recovering=node in recovering)
+                for each in _by_node(row.findings)
+                if (node := "".join(each.nodes)) not in held
+            ]
             known = self._read[row.kind, row.id] = (row, found)
         return known[1]
 

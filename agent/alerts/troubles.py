@@ -6,7 +6,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from agent.alerts.report import Marks
-from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.codes.host import APPLY_BEHIND, DAEMON, RECONFIGURE_PENDING
 from store.codes.maps import FLAPPING, IO_HANGS, MAPS, NOT_REPORTED, UNKNOWN
@@ -19,6 +18,13 @@ _PASSING = frozenset({*UNKNOWN.entries, *DAEMON.entries, NOT_REPORTED, APPLY_BEH
 """A restart of an agent or of multipathd does."""
 SILENT = "silent"
 _REST = " more"
+_UNLISTED = "unlisted"
+"""The mark of a problem that the last alert left out, because its node was unreachable or in maintenance. It matches no hash."""
+
+Place = tuple[str, tuple[str, ...]]
+"""A node, and the LUNs or storages that a problem is about."""
+TroubleId = tuple[str, tuple[str, ...]]
+"""A problem's key, and the LUNs or storages that it is about."""
 
 
 class Paths(NamedTuple):
@@ -31,11 +37,15 @@ class Paths(NamedTuple):
 
 
 class Trouble(NamedTuple):
-    """A finding on one node, or on none. `of_agent`: the agent finds it of itself."""
+    """A finding on one node, or on none. `of_agent`: the agent finds it of itself.
+
+    `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
+    """
 
     finding: Finding
     paths: Paths | None = None
     of_agent: bool = False
+    recovering: bool = False
 
     @property
     def node(self) -> str:
@@ -48,6 +58,16 @@ class Trouble(NamedTuple):
         code = self.finding.code
         return f"{self.node} {SILENT if code.startswith('reporter-') else code[:40]}"
 
+    @property
+    def id(self) -> TroubleId:
+        """The identity of the problem, which stays the same while it gets better or worse."""
+        return self.key, self.finding.ids
+
+    @property
+    def place(self) -> Place:
+        """The node and the LUN, which all problems of that LUN on that node share."""
+        return self.node, self.finding.ids
+
 
 @dataclass(frozen=True)
 class Situation:
@@ -55,6 +75,7 @@ class Situation:
 
     `ripe` is what is worth a message, `nearly` what goes with one: the nodes of a partition's other side do not fall silent in the same
     second. Of the `unsure` nodes it is not known that a trouble is over. `well`: nothing is wrong, unknown or pending.
+    The problems of the nodes in `maintenance` are not counted, which does not mean that they are over.
     """
 
     troubles: Mapping[str, Sequence[Trouble]]
@@ -63,6 +84,7 @@ class Situation:
     nearly: frozenset[str]
     unsure: frozenset[str]
     well: bool
+    maintenance: frozenset[str] = frozenset()
 
     @property
     def settling(self) -> bool:
@@ -72,12 +94,27 @@ class Situation:
     def marks(self, sent: Marks, new: Collection[str]) -> Marks:
         """What stands for somebody who was told `sent`, and is now told the keys in `new` too."""
         found = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
-        for key, mark in sent.items():
-            node, _, code = key.partition(" ")
-            if node in self.unsure and key != _REST and (key not in found or code not in _OF_PATHS):
-                found[key] = mark
-        ordered, most = sorted(found.items()), limit("alert_marks")
-        return dict(ordered[:most]) | ({_REST: _hash(ordered[most:])} if ordered[most:] else {})
+        return _bounded(found | {key: mark for key, mark in sent.items() if self.is_frozen(key)})
+
+    def marks_after(self, sent: Marks, listed: Collection[str]) -> Marks:
+        """Return the marks to record for an alert that lists these keys and follows the alert `sent`."""
+        return _bounded({key: _UNLISTED for key in sent if self.is_frozen(key)} | {key: self.hashes[key] for key in listed})
+
+    def is_frozen(self, key: str) -> bool:
+        """Return whether a reported problem must be assumed unchanged, because its node's current report cannot tell."""
+        node, _, code = key.partition(" ")
+        if key not in self.hashes:
+            return key != _REST and (node in self.unsure or node in self.maintenance)
+        return node in self.unsure and code not in _OF_PATHS
+
+    def in_maintenance(self, key: str) -> bool:
+        """Return whether the key belongs to a node in maintenance."""
+        return key.partition(" ")[0] in self.maintenance
+
+
+def _bounded(marks: Marks) -> Marks:
+    ordered, most = sorted(marks.items()), limit("alert_marks")
+    return dict(ordered[:most]) | ({_REST: _hash(ordered[most:])} if ordered[most:] else {})
 
 
 class Watch:
@@ -88,10 +125,12 @@ class Watch:
         self._since: dict[str, float] = {}
         self._lives: dict[tuple[str, int | None], float] = {}
 
-    def look(self, found: Iterable[Trouble], lives: Mapping[str, int | None], now: float, *, healthy: bool) -> Situation:
+    def look(
+        self, found: Iterable[Trouble], lives: Mapping[str, int | None], now: float, *, healthy: bool, maintenance: Collection[str] = ()
+    ) -> Situation:
         """`lives` has the boot epoch of each node that counts, None while its LUNs are not known; `healthy` is the cluster's state."""
         troubles: dict[str, list[Trouble]] = {}
-        for each in _steady(list(found)):
+        for each in found:
             troubles.setdefault(each.key, []).append(each)
         self._since = {key: self._since.get(key, now) for key in troubles}
         self._lives = {life: self._lives.get(life, now) for life in lives.items()}
@@ -104,20 +143,14 @@ class Watch:
 
         hashes = {key: _hash(sorted({_essence(each) for each in alike})) for key, alike in troubles.items()}
         unsure = frozenset(settling).union(node for node, life in lives.items() if life is None)
-        return Situation(troubles, hashes, lasted(self._grace), lasted(self._grace / 2), unsure, healthy and not troubles)
+        return Situation(
+            troubles, hashes, lasted(self._grace), lasted(self._grace / 2), unsure, healthy and not troubles, frozenset(maintenance)
+        )
 
 
 def _is_sure(trouble: Trouble, settling: Collection[str]) -> bool:
     code = trouble.finding.code
     return code in _OF_PATHS or not (code in _PASSING or trouble.of_agent or trouble.node in settling)
-
-
-def _steady(found: Sequence[Trouble]) -> Iterable[Trouble]:
-    """Of a LUN that flaps only that and its errors are told: each of its turns would be news."""
-    flapping = {(each.node, each.finding.ids) for each in found if each.finding.code == FLAPPING}
-    for each in found:
-        if (each.node, each.finding.ids) not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR:
-            yield each
 
 
 def _essence(trouble: Trouble) -> tuple[str, ...]:

@@ -288,7 +288,7 @@ class AlertsSettings:
         metadata=_about(
             Matching(MAIL_ADDRESS, "a plain mail address"),
             "The sender of the mails.",
-            shown="`pathmesh@` and the host's name",
+            shown="`pathmesh@` and the host's full name",
             example="pathmesh@example.org",
         ),
     )
@@ -335,7 +335,7 @@ class AlertsSettings:
         ),
     )
     gather_seconds: int = field(
-        default=120, metadata=_about(Whole(1, 3600), "What follows a message within this time comes as one more, in seconds.")
+        default=120, metadata=_about(Whole(1, 3600), "The minimum time between two messages, in seconds. A new error does not wait for it.")
     )
     remind_seconds: int = field(
         default=86_400, metadata=_about(Whole(60, 31_536_000), "After how long a message that still holds is sent again, in seconds.")

@@ -11,7 +11,7 @@ import pytest
 
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
-from scripts.cluster.sample import LUN_A, path_id, write_luns
+from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
 
 
 def start(node: Node) -> None:
@@ -54,6 +54,9 @@ def test_a_failed_path_is_told_once_to_each(tmp_path: Path, mailbox: Any, hook: 
     assert done.returncode == 1 and "status 3" in done.stdout and done.stdout.count(" sent") == 2
     shown = [n2.ask("GET", f"/v1/{what}").body for what in ("status", "dump", "recording")]
 
+    # A sender that stops before it has shared what it sent causes a repeat. A later report from n1 proves that n2 has that too.
+    n1.run("lun", "add", LUN_B)
+    wait_for("a later report", lambda: [lun["nodes"].get("n1", {}).get("state") for lun in n2.get("/v1/status")["luns"]] == ["healthy"] * 2)
     n1.stop()
     wait_for("n2 is the sender", lambda: "reporter-offline" in codes(n2))
     n2.ask_host("fail path sdb")

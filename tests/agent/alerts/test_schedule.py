@@ -7,13 +7,13 @@ import pytest
 
 from agent.alerts.message import Message, Origin, compose
 from agent.alerts.report import Report, Sent, decode_sent
-from agent.alerts.schedule import Schedule
+from agent.alerts.schedule import Due, Occasion, Schedule
 from agent.alerts.troubles import Paths, Trouble, Watch
 from scripts.golden.alerts import alert_files
 from store.codes.entry import Code
 from store.codes.finding import About, finding
 from store.codes.host import DAEMON_DOWN, WRITE_FAILED
-from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, PATH_FAILED, REPORTER_OFFLINE
+from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, LUN_SHRUNK, PATH_FAILED, REPORTER_OFFLINE, SINGLE_PATH
 from store.health.detail import read
 from store.limits import limit
 
@@ -31,6 +31,7 @@ class World:
         self.sides: list[tuple[str, ...]] = [NAMES]
         self.broken: set[str] = set()
         self.healthy = True
+        self.maintenance: set[str] = set()
         self.last: Message = {}
 
     def run(self, seconds: int, *troubles: Trouble, step: int = 1) -> list[tuple[int, str, str]]:
@@ -47,7 +48,9 @@ class World:
         watch, schedule = self.nodes[name]
         away = [each for each in NAMES if each not in reports]
         seen = [each for each in troubles if each.node not in away] + [Trouble(finding(REPORTER_OFFLINE, nodes=[each])) for each in away]
-        situation = watch.look(seen, {each: None if each in away else 1 for each in NAMES}, self.now, healthy=self.healthy)
+        seen = [each for each in seen if each.node not in self.maintenance]
+        lives = {each: None if each in away else 1 for each in NAMES if each not in self.maintenance}
+        situation = watch.look(seen, lives, self.now, healthy=self.healthy, maintenance=self.maintenance)
         for report in reports.values():
             schedule.learn(report.sent, self.now - report.sent.at, self.now)
         if (due := schedule.due(situation, reports, reports, self.now)) is None:
@@ -56,8 +59,12 @@ class World:
             schedule.failed(self.now)
             return "failed"
         schedule.worked(due, self.now, self.now)
-        self.last = compose(due, Origin("c", name, away), self.now)
+        self.last = compose(due, Origin("c", name, away, sorted(self.maintenance)), self.now)
         return due.occasion
+
+    def failing(self) -> list[str]:
+        """Return the nodes that show `alert-failed`."""
+        return [name for name, (_, schedule) in self.nodes.items() if schedule.failing]
 
 
 @pytest.fixture
@@ -67,25 +74,25 @@ def world() -> World:
     return found
 
 
-def test_first_at_once_then_one_more_a_reminder_and_the_end(world: World) -> None:
-    assert world.run(10, lun("a")) == [(0, "n1", "problem")]
+def test_first_after_two_seconds_then_one_more_a_reminder_and_the_end(world: World) -> None:
+    assert world.run(10, lun("a")) == [(2, "n1", "problem")]
     assert world.run(10, lun("a"), lun("b")) == []
-    assert world.run(400, lun("a"), lun("b"), lun("c")) == [(100, "n1", "change")]
-    assert world.run(90_000, lun("a"), lun("b"), lun("c"), step=300) == [(86_100, "n1", "reminder")]
+    assert world.run(400, lun("a"), lun("b"), lun("c")) == [(102, "n1", "change")]
+    assert world.run(90_000, lun("a"), lun("b"), lun("c"), step=300) == [(86_400, "n1", "reminder")]
     assert "What to do: " in world.last["text"]
     assert world.run(200_000, step=1000) == [(0, "n1", "resolved")]
 
 
 def test_one_more_lost_path_is_news_and_a_fault_after_the_end_is_a_first(world: World) -> None:
     world.run(200, lun("a", 3))
-    assert world.run(200, lun("a", 2)) == [(0, "n1", "change")]
-    assert world.run(5) + world.run(5, lun("a")) == [(0, "n1", "resolved"), (0, "n1", "problem")]
+    assert world.run(200, lun("a", 2)) == [(2, "n1", "change")]
+    assert world.run(5) + world.run(5, lun("a")) == [(0, "n1", "resolved"), (2, "n1", "problem")]
 
 
 def test_what_came_and_went_between_two_messages_is_told(world: World) -> None:
     world.run(10, lun("a"))
-    world.run(10, lun("a", 0, code=ALL_PATHS_FAILED))
-    assert world.run(400, lun("a")) == [(100, "n1", "change")]
+    world.run(1, lun("a", 0, code=ALL_PATHS_FAILED))
+    assert world.run(400, lun("a")) == [(111, "n1", "change")]
     assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
 
 
@@ -102,15 +109,15 @@ def test_nothing_is_well_that_is_not_known_to_be(world: World) -> None:
 
 def test_the_next_sends_after_a_failed_try_and_stays_the_sender(world: World) -> None:
     world.broken = {"n1"}
-    assert world.run(200, lun("a")) == [(0, "n1", "failed"), (1, "n2", "problem")]
+    assert world.run(200, lun("a")) == [(2, "n1", "failed"), (3, "n2", "problem")]
     assert world.run(200) == [(0, "n2", "resolved")]
 
 
 def test_where_all_fail_they_take_turns_and_nothing_is_lost(world: World) -> None:
     world.broken = set(NAMES)
-    assert [each[:2] for each in world.run(60, lun("a"))] == [(0, "n1"), (1, "n2"), (2, "n3"), (33, "n1")]
+    assert [each[:2] for each in world.run(60, lun("a"))] == [(2, "n1"), (3, "n2"), (4, "n3"), (35, "n1")]
     world.broken = set()
-    assert world.run(300) == [(4, "n2", "resolved")] and world.last["passed"]
+    assert world.run(300) == [(6, "n2", "resolved")] and world.last["passed"]
 
 
 @pytest.mark.parametrize("name", ["n1", "n3"])
@@ -124,17 +131,17 @@ def test_a_quick_restart_raises_ends_and_repeats_nothing(world: World, name: str
 
 
 def test_what_a_start_brings_about_must_last_but_a_path_does_not_wait(world: World) -> None:
-    down, unwritten = Trouble(finding(DAEMON_DOWN, nodes=["n2"])), Trouble(finding(WRITE_FAILED, nodes=["n2"]))
-    assert world.run(20, down) + world.run(5) + world.run(40, down) == [(30, "n1", "problem")]
-    assert World().run(40, unwritten) == [(30, "n1", "problem")]
-    assert World().run(40, lun("a")) == [(0, "n1", "problem")]
+    stopped, unwritten = Trouble(finding(DAEMON_DOWN, nodes=["n2"])), Trouble(finding(WRITE_FAILED, nodes=["n2"]))
+    assert world.run(20, stopped) + world.run(5) + world.run(40, stopped) == [(32, "n1", "problem")]
+    assert World().run(40, unwritten) == [(32, "n1", "problem")]
+    assert World().run(40, lun("a")) == [(2, "n1", "problem")]
 
 
 def test_each_side_of_a_partition_sends_once(world: World) -> None:
     world.sides = [("n1", "n2"), ("n3",)]
     world.run(3)
     world.sides = [("n1",), ("n2",), ("n3",)]
-    assert world.run(600) == [(27, name, "problem") for name in NAMES]
+    assert world.run(600) == [(29, name, "problem") for name in NAMES]
     assert "n3 is cut off from n1, n2" in world.last["text"]
     world.sides = [NAMES]
     assert [each[1:] for each in world.run(600)] == [("n1", "resolved")]
@@ -144,7 +151,7 @@ def test_the_fewest_usable_paths_come_first_and_all_is_bounded(world: World) -> 
     many = [lun(f"a{number}", 3, f"{number:063}") for number in range(600)]
     assert len(world.run(600, *many, lun("y", 2), lun("z\nBcc: x", 1), step=200)) == 1
     assert [each["usable"] for each in world.last["luns"][:3]] == [1, 2, 3] and world.last["more_luns"] == 552
-    assert "WARNING: one path left: z Bcc: x, y, a0" in world.last["subject"]
+    assert "WARNING: one path left: z Bcc: x on n3: a path has failed (and " in world.last["subject"]
     assert len(msgspec.msgpack.encode(world.nodes["n1"][1].report)) < limit("cell_bytes")
 
 
@@ -167,3 +174,145 @@ def test_the_end_of_a_partition_is_one_message_though_reports_come_before_their_
     assert world.run(2, fault, lun("b")) == []
     world.sides = [NAMES]
     assert world.run(600, fault, lun("b")) == [(30, "n1", "change")]
+
+
+# -- one thing after another ------------------------------------------------------------------------------------------
+
+
+def down(name: str = "a", node: str = "n3") -> Trouble:
+    return lun(name, 0, node, ALL_PATHS_FAILED)
+
+
+def flapping(usable: int) -> list[Trouble]:
+    return [lun("a", usable, code=FLAPPING), *([lun("a", usable)] if usable < 4 else [])]
+
+
+def paths(world: World) -> list[tuple[str, int]]:
+    return [(each["node"], each["usable"]) for each in world.last["luns"]]
+
+
+def test_a_flapping_lun_that_gets_worse_is_reported(world: World) -> None:
+    world.run(10, *flapping(3))
+    assert world.run(200, *flapping(1)) == [(112, "n1", "change")]
+    assert paths(world) == [("n3", 1)] and "one path left" in world.last["subject"]
+
+
+@pytest.mark.parametrize(("failed_for", "up_for"), [(60, 60), (3, 100), (1, 20)])
+def test_a_path_that_keeps_flapping_is_not_reported_again_and_again(world: World, failed_for: int, up_for: int) -> None:
+    world.run(10, *flapping(4))
+    sent = [each for _ in range(15) for each in world.run(failed_for, *flapping(3)) + world.run(up_for, *flapping(4))]
+    assert 1 <= len(sent) <= 2
+
+
+def test_a_flapping_lun_that_stays_better_is_reported_in_the_end(world: World) -> None:
+    world.run(200, *flapping(1))
+    assert world.run(1000, *flapping(3), step=10) == [(600, "n1", "change")] and paths(world) == [("n3", 3)]
+
+
+def test_another_failed_path_in_place_of_the_reported_one_is_reported(world: World) -> None:
+    world.run(200, lun("a", 3))
+    assert len(world.run(200, lun("a")._replace(paths=Paths(3, 4, ("fc:3>4",))))) == 1 and world.last["luns"][0]["gone"] == ("fc:3>4",)
+
+
+def test_a_short_loss_of_one_more_path_is_reported(world: World) -> None:
+    world.run(10, lun("a", 3))
+    assert len(world.run(10, lun("a", 2)) + world.run(400, lun("a", 3))) == 1
+    assert "a on n3: only 2 of 4 paths were usable" in world.last["text"]
+
+
+def test_an_error_does_not_wait_for_the_gathering_time(world: World) -> None:
+    world.run(3, lun("a"))
+    assert world.run(3, down()) == [(2, "n1", "change")] and world.last["severity"] == "error"
+    assert world.run(20, down(), down("b")) == [(9, "n1", "change")]
+
+
+def test_a_fault_on_all_nodes_is_not_blamed_on_the_first_to_report_it(world: World) -> None:
+    assert world.run(1, down(node="n2")) + world.run(300, *(down(node=name) for name in NAMES)) == [(1, "n1", "problem")]
+    assert paths(world) == [(name, 0) for name in NAMES]
+
+
+def test_a_recovery_path_by_path_and_node_by_node_sends_only_the_end(world: World) -> None:
+    world.run(200, down(node="n1"), down())
+    steps = [(down(),), (lun("a"), lun("a", code=SINGLE_PATH)), (lun("a", 2),), (lun("a", 3),), ()]
+    assert [each[2] for step in steps for each in world.run(20, *step)] == ["resolved"]
+
+
+def test_a_recovery_that_stops_halfway_is_reported_as_an_improvement(world: World) -> None:
+    world.run(200, down(node="n1"), down())
+    assert world.run(200, down()) == [(30, "n1", "change")] and "improved, but still ERROR: a on n3: " in world.last["subject"]
+
+
+def test_an_outage_that_is_already_recovering_is_reported_as_passed(world: World) -> None:
+    assert world.run(1, down()) + world.run(5, down()._replace(recovering=True)) + world.run(5) == [(0, "n1", "resolved")]
+    assert [each["code"] for each in world.last["passed"]] == [ALL_PATHS_FAILED]
+
+
+def test_a_sender_that_takes_over_tells_better_from_worse(world: World) -> None:
+    world.run(200, down(), down("b"))
+    world.broken = {"n1"}
+    assert world.run(200, down()) == [(30, "n1", "failed"), (31, "n2", "change")] and "improved" in world.last["subject"]
+
+
+@pytest.mark.parametrize(("afterwards", "sent"), [((), ["resolved"]), ((lun("a"),), [])])
+def test_maintenance_ends_no_problem(world: World, afterwards: tuple[Trouble, ...], sent: list[str]) -> None:
+    world.run(10, lun("a"))
+    world.run(10, lun("a"), lun("b"))
+    world.maintenance = {"n3"}
+    assert world.run(2000, lun("a"), lun("b"), step=10) == []
+    world.maintenance = set()
+    assert [each[2] for each in world.run(200, *afterwards)] == sent
+
+
+def test_the_other_nodes_are_reported_during_maintenance_and_the_node_itself_again_afterwards(world: World) -> None:
+    world.run(200, lun("a"), lun("a", node="n1"))
+    world.maintenance = {"n3"}
+    assert world.run(200, lun("a")) == [(0, "n1", "change")]
+    assert world.last["subject"] == "[pathmesh c] no problems outside maintenance" and "not counted: n3" in world.last["text"]
+    world.maintenance = set()
+    assert len(world.run(200, lun("a"))) == 1 and paths(world) == [("n3", 1)]
+
+
+def test_a_problem_that_an_alert_left_out_during_a_restart_is_reported_again(world: World) -> None:
+    world.run(200, lun("a"))
+    world.sides = [("n1", "n2")]
+    assert len(world.run(10, lun("a"), lun("a", node="n1"))) == 1 and paths(world) == [("n1", 1)]
+    world.sides = [NAMES]
+    world.run(200, lun("a"), lun("a", node="n1"))
+    assert paths(world) == [("n1", 1), ("n3", 1)]
+
+
+@pytest.mark.parametrize("by_test", [False, True])
+def test_a_failure_ends_on_all_nodes_once_the_destination_works_again(world: World, by_test: bool) -> None:
+    world.broken = set(NAMES)
+    world.run(10, lun("a"))
+    assert world.failing() == list(NAMES)
+    world.broken = set()
+    if by_test:
+        world.nodes["n3"][1].worked(Due(Occasion.TEST, {}), world.now, world.now)
+    assert [each[2] for each in world.run(60, lun("a"))] == ["problem"] and world.failing() == []
+    world.broken = {"n1"}
+    assert [each[1:] for each in world.run(200)] == [("n1", "failed"), ("n2", "resolved")] and world.failing() == ["n1"]
+
+
+def test_a_node_that_alone_failed_tries_again_after_a_later_message(world: World) -> None:
+    world.broken = {"n1"}
+    world.run(200, lun("a"))
+    assert world.failing() == ["n1"]
+    world.run(200)
+    assert world.failing() == []
+    assert [each[1:] for each in world.run(200, lun("a"))] == [("n1", "failed"), ("n2", "problem")] and world.failing() == ["n1"]
+
+
+def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: World) -> None:
+    world.broken = set(NAMES)
+    world.run(10, lun("a"))
+    world.broken = set()
+    world.run(200, lun("a"))
+    world.nodes["n1"], world.broken = (Watch(30), Schedule("n1", 120, 86_400)), {"n1"}
+    world.run(200)
+    assert world.failing() == ["n1"]
+
+
+def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
+    world.run(10, lun("a"), Trouble(finding(LUN_SHRUNK, about=About.LUN, ids=["b"], nodes=["n1"])))
+    assert "ERROR: b on n1: data at risk" in world.last["subject"] and world.last["subject"].endswith("(and 1 more)")

@@ -7,8 +7,8 @@ from agent.alerts.schedule import Due, Occasion
 from agent.alerts.survey import Survey
 from apply.cells.multipath_map import no_paths
 from store.codes.entry import Code
-from store.codes.maps import FLAPPING, PATH_FAILED, RECOVERING
-from store.health.cells import MULTIPATH_MAP, Cell
+from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, PATH_FAILED, RECOVERING
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 
 
 def test_a_lun_that_recovers_is_no_news_and_one_that_flaps_is_not_well(lone: Any) -> None:
@@ -30,3 +30,16 @@ def test_an_alert_has_the_order_of_the_tables(lone: Any) -> None:
     )
     due = Due(Occasion.PROBLEM, {}, lone.run(Survey(lone.node).take()).troubles)
     assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cba")
+
+
+def test_an_outage_stays_as_it_was_until_its_end_is_confirmed(lone: Any) -> None:
+    survey = Survey(lone.node)
+    lone.observe(Cell(MULTIPATH_MAP, "3600a", "failed", (ALL_PATHS_FAILED,), {"paths": no_paths(), "flags": [IO_HANGS]}))
+    outage = lone.run(survey.take()).troubles
+    lone.observe(Cell(MULTIPATH_MAP, "3600a", "failed", (ALL_PATHS_FAILED, RECOVERING), {"paths": {**no_paths(), "usable": 2}}))
+    assert len(outage) == 2 and lone.run(survey.take()).troubles == [each._replace(recovering=True) for each in outage]
+
+
+def test_the_controllers_of_an_nvme_subsystem_count_as_paths(lone: Any) -> None:
+    lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "degraded", (CONTROLLER_LOST,), {"paths": {**no_paths(), "usable": 2, "expected": 4}}))
+    assert [each.paths[:2] for each in lone.run(Survey(lone.node).take()).troubles] == [(2, 4)]
