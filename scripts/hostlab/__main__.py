@@ -1,10 +1,11 @@
 """The command behind `scripts/lab`."""
 
 import argparse
+import functools
 import shlex
 import sys
 
-from scripts.hostlab import image
+from scripts.hostlab import image, qemu
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
 from scripts.hostlab.node import Node, each, make_cluster
@@ -18,7 +19,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in User-Mode Linux guests. See docs/lab.md.")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     build = commands.add_parser("build", help="build the images, if they are not there")
-    build.add_argument("--release", choices=image.RELEASES, help="only the one with the tools of this release of Debian")
+    only = build.add_mutually_exclusive_group()
+    only.add_argument("--release", choices=image.RELEASES, help="only the one with the tools of this release of Debian")
+    only.add_argument("--nvme", action="store_true", help="build the QEMU image for the NVMe test instead")
     build.set_defaults(do=_build)
     up = commands.add_parser("up", help="boot guests 1 to N")
     up.add_argument("guests", type=int, metavar="N")
@@ -46,7 +49,11 @@ def main() -> int:
 
 
 def _build(chosen: argparse.Namespace) -> int:
-    image.build([chosen.release] if chosen.release else image.RELEASES, lambda line: print(line, flush=True))
+    say = functools.partial(print, flush=True)
+    if chosen.nvme:
+        qemu.build(say)
+    else:
+        image.build([chosen.release] if chosen.release else image.RELEASES, say)
     return 0
 
 

@@ -66,6 +66,7 @@ def need(tools: Sequence[str], purpose: str) -> None:
 _PACKAGES = {
     "apt-get": "apt", "apt-config": "apt", "dpkg-deb": "dpkg", "mke2fs": "e2fsprogs", "ip": "iproute2", "unshare": "util-linux",
     "mount": "mount", "chroot": "coreutils", "nsenter": "util-linux", "cc": "gcc libc6-dev",
+    "qemu-system-x86_64": "qemu-system-x86",
 }  # fmt: skip
 
 

@@ -124,29 +124,30 @@ def _make(of: str, directory: Path, say: Say) -> None:
     Archive(work / "archive").unpack(["mmdebstrap", "user-mode-linux"], tools)
     shutil.copy2(tools / "usr/bin/linux.uml", directory / "linux.uml")
     say(f"{of}: making a root file system of {len(PACKAGES)} packages …")
-    _bootstrap(of, tools, root)
+    bootstrap(of, tools, root, PACKAGES)
     modules = next((tools / "usr/lib/uml/modules").iterdir())
     shutil.copytree(modules, root / "lib/modules" / modules.name, symlinks=True)
     run("chroot", root, "depmod", modules.name)
     say(f"{of}: adding the agent's dependencies …")
-    _dependencies(root)
-    _finish(root)
+    install_dependencies(root)
+    finish(root, BOOT)
     initramfs.make(root, directory / "linux.uml", modules.name, directory / "initramfs")
     say(f"{of}: writing the image …")
     run("mke2fs", "-q", "-t", "ext4", "-O", "^has_journal,^metadata_csum", "-d", root, "-L", "lab", directory / "base.ext4", f"{SIZE_MIB}M")
     shutil.rmtree(work)
 
 
-def _bootstrap(of: str, tools: Path, root: Path) -> None:
+def bootstrap(of: str, tools: Path, root: Path, packages: Sequence[str]) -> None:
+    """Create a root file system of the release `of` with these packages. `tools` contains the unpacked mmdebstrap."""
     options = [f"--aptopt={line.rstrip(';')}" for line in network_options()]
     program = tools / "usr/bin/mmdebstrap"
     run(
-        "perl", program, "--quiet", "--mode=root", "--variant=minbase", "--format=directory", f"--include={','.join(PACKAGES)}",
+        "perl", program, "--quiet", "--mode=root", "--variant=minbase", "--format=directory", f"--include={','.join(packages)}",
         *options, of, root, *sources_of(of, tools),
     )  # fmt: skip
 
 
-def _dependencies(root: Path) -> None:
+def install_dependencies(root: Path) -> None:
     """Install our dependencies by the guest's own Python, with this environment's pip and this machine's pip configuration.
 
     The guest's interpreter is started by the guest's loader on this machine's file system: so pip picks what fits the guest, and still
@@ -173,9 +174,10 @@ def _inside(root: Path, link: Path) -> Path:
     return root / aim.relative_to("/") if aim.is_absolute() else link.parent / aim
 
 
-def _finish(root: Path) -> None:
+def finish(root: Path, first_process: str) -> None:
+    """Install the script that runs as the first process, and delete the files that no guest needs."""
     boot = root / "sbin" / "lab-boot"
-    boot.write_text(BOOT)
+    boot.write_text(first_process)
     boot.chmod(0o755)
     (root / "lab").mkdir()
     (root / "etc/apt/apt.conf.d/99mmdebstrap").unlink(missing_ok=True)

@@ -37,7 +37,7 @@ class Lab:
 
     def up(self, names: "list[str]", *, multipathd: bool = True) -> None:
         """Boot one guest for each name, side by side, and wait until all obey. LabError if one does not; then none is left."""
-        reason = why_not(self._release)
+        reason = self._why_not()
         if reason:
             raise LabError(reason)
         if self.guests:
@@ -49,7 +49,7 @@ class Lab:
             for number, name in enumerate(names, 1):
                 guest = Guest(number, name, self.network, self.directory / name, self.share)
                 self.guests.append(guest)
-                guest.boot(image(self._release), multipathd=multipathd)
+                self._boot(guest, multipathd=multipathd)
             self._remember()
             for guest in self.guests:
                 guest.wait()
@@ -77,6 +77,12 @@ class Lab:
                 return guest
         numbers = ", ".join(str(guest.number) for guest in self.guests)
         raise LabError(f"there is no guest {number}", f"there are {numbers}" if numbers else "./scripts/lab up 3")
+
+    def _why_not(self) -> str:
+        return why_not(self._release)
+
+    def _boot(self, guest: Guest, *, multipathd: bool) -> None:
+        guest.boot(image(self._release), multipathd=multipathd)
 
     def _share(self) -> None:
         """A copy of the code as it is now, so that an edit while guests run does not give them half of it."""
@@ -108,9 +114,9 @@ def found(directory: Path) -> Lab | None:
 
 
 @contextmanager
-def running(directory: Path, names: "list[str]", release: str = "", *, multipathd: bool = True) -> Iterator[Lab]:
+def running(directory: Path, names: "list[str]", release: str = "", *, multipathd: bool = True, kind: type[Lab] = Lab) -> Iterator[Lab]:
     """A lab of this process alone; it goes at the end whatever happens."""
-    lab = Lab(directory, f"pathmesh-lab-{os.getpid()}-{time.monotonic_ns() % 10**6}", release)
+    lab = kind(directory, f"pathmesh-lab-{os.getpid()}-{time.monotonic_ns() % 10**6}", release)
     lab.up(names, multipathd=multipathd)
     try:
         yield lab

@@ -71,17 +71,24 @@ class Guest:
         command = [
             *self.network.inside, str(image.kernel), f"mem={memory_mib}M", f"umid={self.name}", f"uml_dir={self.directory}/uml",
             f"ubd0={self.directory / 'disk.cow'},{image.disk}", f"root={root}", "rw", "init=/sbin/lab-boot", f"lab.share={self.share}",
-            f"lab.name={self.name}", f"lab.addresses={','.join(net.address(self.number) for net in Net)}",
-            f"lab.multipathd={'on' if multipathd else 'off'}", *links, "con=null", "con0=null,fd:1", "quiet", "panic=0",
+            *self.lab_arguments(multipathd=multipathd), *links, "con=null", "con0=null,fd:1", "quiet", "panic=0",
             *([f"initrd={early}"] if early else []),
         ]  # fmt: skip
         (self.directory / "uml").mkdir(exist_ok=True)
+        # Its memory is a file; it has to lie where programs may be run from.
+        self.launch(command, {**processor.environment(), "TMPDIR": str(memory_directory(self.directory, memory_mib))})
+
+    def lab_arguments(self, *, multipathd: bool) -> list[str]:
+        """Return the words of the kernel's command line that `guest/init` reads."""
+        addresses = ",".join(net.address(self.number) for net in Net)
+        return [f"lab.name={self.name}", f"lab.addresses={addresses}", f"lab.multipathd={'on' if multipathd else 'off'}"]
+
+    def launch(self, command: Sequence[str], env: Mapping[str, str]) -> None:
+        """Start the process that runs the guest. Its output is the guest's console."""
         with (self.directory / "console.log").open("ab") as log:
-            # Its memory is a file; it has to lie where programs may be run from.
             self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
-                env={**os.environ, **processor.environment(), "TMPDIR": str(memory_directory(self.directory, memory_mib))},
-            )  # fmt: skip
+                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, env={**os.environ, **env}
+            )
         self.pid, self.started = self.process.pid, _start_of(self.process.pid)
 
     def boot_from_lun(self, image: Image, root: str) -> None:
