@@ -1,6 +1,7 @@
 """What `pathmesh status` prints: the cluster on one screen, what is wrong first."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from agent.cli.console import Console, problem_text
@@ -27,6 +28,7 @@ from agent.judgement.rank import LAST_PATH
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import advice, told
+from store.errors import listed
 from store.words import who
 
 BAD_LUNS_SHOWN = 20
@@ -124,6 +126,7 @@ def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -
     worry = "; " + console.paint(f"{last} with {LAST_PATH}", "single") if last else ""
     counts = f"{len(luns)} selected{worry}; the cluster has {counts}" if selection.narrows else counts + worry
     yield f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
+    yield from _learning(luns)
     room = {_BAD: BAD_LUNS_SHOWN, _LAST: GOOD_LUNS_SHOWN, _GOOD: max(0, GOOD_LUNS_SHOWN - sum(group != _GOOD for group in groups))}
     rows: list[list[Cell]] = []
     below: list[list[str]] = []
@@ -149,6 +152,17 @@ def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -
         yield from detail
     if parts := [f"{-left} more {group}" for group, left in room.items() if left < 0]:
         yield f"  and {', '.join(parts)}: pathmesh matrix, or pathmesh status -v"
+
+
+def _learning(luns: Collection[Mapping[str, Any]]) -> Iterator[str]:
+    """Say for which LUNs "healthy" does not yet mean that all paths are present."""
+    names = [
+        printable(str(lun.get("alias") or lun.get("wwid")))
+        for lun in luns
+        if any(PATHS_NOT_LEARNED in (cell.get("reasons") or ()) for cell in (lun.get("nodes") or {}).values())
+    ]
+    if names:
+        yield f"  note: expected paths not learned yet, so a missing path may go unnoticed: {listed(names, 3)}"
 
 
 def _group(lun: Mapping[str, Any]) -> str:
@@ -243,7 +257,7 @@ def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
     for problem in by_kind(problems, verbose=console.verbose):
         head, hint = problem_text(problem)
         lines += _problem(console, str(problem.get("severity") or "error"), head, hint)
-    shown = findings if console.verbose else findings[:FINDINGS_SHOWN]
+    shown = findings if console.verbose else _most_varied(findings)
     for found in shown:
         code, message = one_line(str(found.get("code", ""))), one_line(str(found.get("message", "")))
         lines += _problem(console, str(found.get("severity") or "error"), f": {code}: {message}", one_line(str(found.get("hint") or "")))
@@ -254,6 +268,17 @@ def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
         yield ""
         yield console.paint("PROBLEMS", "bold")
         yield from lines
+
+
+def _most_varied(findings: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+    """Return the findings that fit on the screen, in their order. Many findings with one code do not displace those with other codes."""
+    seen: Counter[object] = Counter()
+    repeats = []
+    for found in findings:
+        repeats.append(seen[found.get("code")])
+        seen[found.get("code")] += 1
+    chosen = sorted(range(len(findings)), key=repeats.__getitem__)[:FINDINGS_SHOWN]
+    return [findings[index] for index in sorted(chosen)]
 
 
 def _problem(console: Console, level: str, words: str, hint: str) -> Iterator[str]:

@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
 from agent.judgement.maps import JudgedDetail
+from store.codes.maps import PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
 from store.health.matrix import CellState
 from store.health.streams import Held, changed_keys
@@ -35,6 +36,8 @@ def same_gist(was: CellView | None, now: CellView | None) -> bool:
     """Whether two cells of one map, both known, differ in nothing that events tell."""
     if was is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
         return False
+    if PATHS_NOT_LEARNED in now.reasons:
+        return False  # while paths are being learned, their number is compared with the other nodes' numbers
     return was.state == now.state and was.reasons == now.reasons and _gist(was) == _gist(now)
 
 

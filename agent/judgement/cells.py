@@ -2,10 +2,12 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
+from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path
 from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding, finding
-from store.codes.table import advice, explain, matters, worst_first
+from store.codes.hints import placeholders
+from store.codes.table import explain, matters, worst_first
 from store.health.matrix import CellState, Expectation, ShownCell
 
 CARRIES = frozenset({CellState.DEGRADED, CellState.FAILED})
@@ -38,12 +40,25 @@ def cell_findings(
         for code in codes if node not in excluded else ():
             if explain(code) is not None and node not in found.setdefault(code, []):
                 found[code].append(node)
-    return {code: _finding(code, about, name, sorted(found[code])) for code in sorted(found, key=worst_first)}
+    return {code: _finding(code, about, name, sorted(found[code]), shown) for code in sorted(found, key=worst_first)}
 
 
-def _finding(code: Code, about: About, name: str, nodes: Sequence[str]) -> Finding:
+def _finding(code: Code, about: About, name: str, nodes: Sequence[str], shown: Mapping[str, ShownCell]) -> Finding:
     if explain(code) is None:
         hint = "another version says so: its own documents have the code"
         return Finding(code, Severity.WARNING, code, hint, about, (name,), tuple(nodes))
-    hint = advice(code, DEVICE=device_path(name)) if about is About.LUN else ""
-    return finding(code, hint=hint, about=about, ids=(name,), nodes=nodes)
+    found = finding(code, about=about, ids=(name,), nodes=nodes)
+    if about is not About.LUN or not placeholders(found.hint):
+        return found
+    return found._replace(arguments=tuple((node, *item) for node in nodes for item in _arguments(name, shown[node]).items()))
+
+
+def _arguments(wwid: str, shown: ShownCell) -> dict[str, str]:
+    """Return the values for the placeholders in a LUN's hints on one node."""
+    detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
+    values = {"DEVICE": device_path(wwid), "MAP": detail.alias or wwid}
+    if detail.better_group:
+        values["GROUP"] = str(detail.better_group)
+    if detail.left_out:
+        values["PATH"] = detail.left_out[0]
+    return values

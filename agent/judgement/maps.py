@@ -12,13 +12,16 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from agent.judgement.cells import CARRIES, cell_findings
+from agent.judgement.learning import fewer_paths_than_peers, is_learning
 from store.codes.entry import Code
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import About, Finding
 from store.codes.maps import (
     ALL_PATHS_FAILED,
+    FEWER_THAN_PEERS,
     IO_HANGS,
     LUN_SHRUNK,
     MAP_NOT_RESIZED,
+    MAP_READ_ONLY,
     MERGED_LUNS,
     PATH_FAILED,
     PATH_SIZES_DIFFER,
@@ -35,7 +38,7 @@ _SEES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, Cell
 class JudgedDetail(Detail, frozen=True):
     """What of a map's detail is judged."""
 
-    alias: str | None = None
+    read_only: bool | UnsetType = UNSET
     vendor: str = ""
     product: str = ""
     serials: Sequence[str] | UnsetType = UNSET
@@ -66,7 +69,8 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
     """The LUN as it is to be shown."""
     told = {node: _read(cell.cell) for node, cell in shown.items() if cell.cell is not None and cell.state in _SEES}
     used = RollUp.HEALTHY if any(map(_is_used, told.values())) else _lost_use(shown, excluded)
-    if _is_well(shown, told):
+    fewer = fewer_paths_than_peers(shown, expectation, excluded) if any(map(is_learning, shown.values())) else ()
+    if not fewer and _is_well(shown, told):
         return Judged(shown, (), used)
     cells = {node: _by_use(cell, told[node]) if node in told else cell for node, cell in shown.items()}
     heard = {node: each for node, each in told.items() if node not in excluded}
@@ -77,13 +81,15 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
     behind = {} if unsafe else _behind(heard, shown)
     cells.update({node: _worse(cells[node], CellState.FAILED, MERGED_LUNS) for node in merged})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
+    cells.update({node: _worse(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
+    cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(heard, cells)})
     found = cell_findings(About.LUN, wwid, cells, expectation, excluded, {node: each.flags for node, each in told.items()})
     if apart:
         found[MERGED_LUNS] = _about(found[MERGED_LUNS], f"data at risk: its nodes see different disks: {_disks(heard, apart)}")
     if behind:
         found[SIZES_DIFFER] = _grows(found[SIZES_DIFFER], heard, behind)
     if IO_HANGS in found and not expectation.nodes:
-        found[IO_HANGS] = _given_up(found[IO_HANGS], heard)
+        found[IO_HANGS] = _given_up(found[IO_HANGS])
     if ALL_PATHS_FAILED in found and PATH_FAILED in found and set(found[PATH_FAILED].nodes) <= set(found[ALL_PATHS_FAILED].nodes):
         del found[PATH_FAILED]  # it is said already
     return Judged(cells, tuple(found.values()), RollUp.FAILED if unsafe else used)
@@ -106,6 +112,7 @@ def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -
     first = next(iter(told.values()))
     return not any(
         each.flags
+        or each.read_only != first.read_only
         or each.size_bytes != first.size_bytes
         or each.serials != first.serials
         or each.products != first.products
@@ -132,6 +139,15 @@ def _worse(cell: ShownCell, state: CellState, why: Code) -> ShownCell:
     """The cell at this state at least, for this reason first."""
     worst = cell.state if cell.state is CellState.FAILED else state
     return ShownCell(worst, tuple(dict.fromkeys((why, *cell.reasons))), cell.cell)
+
+
+def _read_only(heard: Mapping[str, JudgedDetail], cells: Mapping[str, ShownCell]) -> list[str]:
+    """Return the nodes that need the LUN and cannot write to it, if another node can. Older versions report neither."""
+    if not any(detail.read_only is False for detail in heard.values()):
+        return []
+    return [
+        node for node, detail in heard.items() if detail.read_only and (cells[node].state is not CellState.UNEXPECTED or _is_used(detail))
+    ]
 
 
 def _merges(told: JudgedDetail, cell: ShownCell) -> bool:
@@ -176,24 +192,20 @@ def _grows(found: Finding, heard: Mapping[str, JudgedDetail], behind: Mapping[st
     most = max(each.size_bytes or 0 for each in heard.values())
     ahead = sorted(node for node, each in heard.items() if each.size_bytes == most)
     seen = [f"{node} sees {size_words(size)}" for node, size in sorted(behind.items())][:4]
-    where = ", ".join(sorted(behind))
-    alias = next((each.alias for node, each in sorted(heard.items()) if node in behind and each.alias), "NAME")
-    hint = f"on {where}: rescan its paths, then `multipathd resize map {alias}`"
-    return _about(found, f"nodes see different sizes: {', '.join(seen)}, {', '.join(ahead[:4])} {size_words(most)}", hint)
+    return _about(found, f"nodes see different sizes: {', '.join(seen)}, {', '.join(ahead[:4])} {size_words(most)}")
 
 
-def _given_up(found: Finding, heard: Mapping[str, JudgedDetail]) -> Finding:
+def _given_up(found: Finding) -> Finding:
     """How a map ends that nobody wants any more, and whose users wait."""
-    alias = next((heard[node].alias for node in found.nodes if node in heard and heard[node].alias), found.ids[0])
     hint = (
-        f"bring a path back; or, if its disk is gone for good, end the waiting on {', '.join(found.nodes)}: "
-        f"`multipathd disablequeueing map {alias}` (the I/O that waits is lost), stop what uses it, then `multipath -f {alias}`"
+        "Restore a path. If the disk is gone permanently, run `multipathd disablequeueing map MAP` on NODE (the queued I/O is lost), "
+        "stop the processes that use the map, then run `multipath -f MAP`"
     )
     return _about(found, found.message, hint)
 
 
 def _about(found: Finding, message: str, hint: str = "") -> Finding:
-    return finding(found.code, message, hint or found.hint, about=found.about, ids=found.ids, nodes=found.nodes)
+    return found._replace(message=message, hint=hint or found.hint)
 
 
 def size_words(size: int) -> str:

@@ -18,10 +18,15 @@ class _Counted(Detail, frozen=True):
     paths: PathCounts = msgspec.field(default_factory=no_paths)
 
 
+def path_counts(shown: ShownCell) -> PathCounts:
+    """Return the numbers of paths that the node last reported."""
+    return shown.cell.read(_Counted).paths if shown.cell is not None else no_paths()
+
+
 def usable_paths(shown: ShownCell) -> int | None:
     """How many the node has; None where nobody knows."""
     if shown.cell is not None and shown.state in _HAS_MAP:
-        return shown.cell.read(_Counted).paths["usable"]
+        return path_counts(shown)["usable"]
     return 0 if shown.state is CellState.MISSING else None
 
 

@@ -7,8 +7,9 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from agent.judgement.cluster import RESOURCES, Evidence, Judgement, judge
+from agent.judgement.learning import is_learning
 from agent.judgement.rank import LAST_PATH, is_last_path
-from agent.judgement.redundancy import WITH_PATHS, ailing_nodes, usable_paths
+from agent.judgement.redundancy import WITH_PATHS, ailing_nodes, path_counts, usable_paths
 from apply.cells.multipath_map import MapDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code, Severity
@@ -16,6 +17,8 @@ from store.errors import listed
 from store.health.matrix import CellState, Reporter, RollUp, Row
 
 _NAMED = 3
+_CONDITIONS = 2
+"""How many different conditions of one LUN the summary describes."""
 _MESSAGE_CHARACTERS = 200
 _NOT_KNOWN = frozenset({RollUp.UNKNOWN, RollUp.PENDING})
 
@@ -38,16 +41,27 @@ class Verdict(NamedTuple):
 
 
 class _Ailing(NamedTuple):
-    """A LUN with findings, on the node where it has the fewest paths; `others` more nodes have findings too."""
+    """A LUN with findings. `nodes` has the rank, the usable paths and the name of each affected node, worst first."""
 
-    rank: float
-    usable: int
-    node: str
-    others: int
+    nodes: list[tuple[float, int, str]]
     row: Row
 
-    def codes(self) -> list[Code]:
-        return [each.code for each in self.row.findings if self.node in each.nodes and each.severity is not Severity.INFO]
+    def conditions(self) -> dict["_Condition", list[str]]:
+        """Return the affected nodes, grouped by the LUN's condition on them, worst first."""
+        groups: dict[_Condition, list[str]] = {}
+        for _, usable, node in self.nodes:
+            counts = path_counts(self.row.nodes[node])
+            codes = tuple(each.code for each in self.row.findings if node in each.nodes and each.severity is not Severity.INFO)
+            groups.setdefault(_Condition(usable, max(counts["expected"] or 0, counts["visible"]), codes), []).append(node)
+        return groups
+
+
+class _Condition(NamedTuple):
+    """The paths and the problems of a LUN on one node."""
+
+    usable: int
+    total: int
+    codes: tuple[Code, ...]
 
 
 def standing(evidence: Evidence) -> Judgement:
@@ -75,6 +89,8 @@ def verdict(evidence: Evidence) -> Verdict:
     said = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, judged, rows)]
     if last := [f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _on_last_path(row, paths[row.id]))]:
         said.append(f"{LAST_PATH}: {listed(last, _NAMED)}")
+    if learning := [evidence.name_of(row.id) for row in rows if any(is_learning(row.nodes[node]) for node in paths[row.id])]:
+        said.append(f"expected paths not learned yet: {learning[0] if len(learning) == 1 else f'{len(learning)} LUNs'}")
     if evidence.recent:
         said.append(f"lately: {listed([each.code for each in evidence.recent], _NAMED)}")
     return Verdict(status, "; ".join(said), values)
@@ -132,11 +148,11 @@ def _well(evidence: Evidence, rows: Sequence[Row], values: dict[str, int]) -> li
 
 
 def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Iterator[str]:
-    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (each.rank, each.usable, each.row.id))
+    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (*each.nodes[0][:2], each.row.id))
     yield from (_lun_words(each, evidence.name_of(each.row.id)) for each in ailing[:_NAMED])
     if len(ailing) > _NAMED:
         yield f"and {len(ailing) - _NAMED} more"
-    told = {code for each in ailing[:_NAMED] for code in each.codes()}
+    told = {code for each in ailing[:_NAMED] for condition in [*each.conditions()][:_CONDITIONS] for code in condition.codes}
     rest = [each for each in judged.findings if each.severity is not Severity.INFO and each.code not in told]
     yield from (f"{each.message[:_MESSAGE_CHARACTERS]} ({each.code})" for each in rest[:_NAMED])
     if len(rest) > _NAMED:
@@ -150,14 +166,23 @@ def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Itera
 
 def _ailing(row: Row) -> _Ailing | None:
     known = ailing_nodes(row)
-    return _Ailing(*known[0], len(known) - 1, row) if known else None
+    return _Ailing(known, row) if known else None
 
 
 def _lun_words(ailing: _Ailing, name: str) -> str:
-    cell = ailing.row.nodes[ailing.node].cell
+    """Describe a LUN's worst conditions. Nodes are named together only if the same is true of each of them."""
+    groups = list(ailing.conditions().items())
+    parts = [_condition_words(ailing.row, condition, nodes) for condition, nodes in groups[:_CONDITIONS]]
+    if others := sum(len(nodes) for _, nodes in groups[_CONDITIONS:]):
+        parts.append(f"other problems on {others} more")
+    return f"{name} {', and '.join(parts)}"
+
+
+def _condition_words(row: Row, condition: _Condition, nodes: Sequence[str]) -> str:
+    cell = row.nodes[nodes[0]].cell
     detail = cell.read(MapDetail) if cell is not None else MapDetail()
-    total = max(detail.paths["expected"] or 0, detail.paths["visible"])
     down = [*(path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id), *detail.missing_paths]
-    where = f"{ailing.node} and {ailing.others} more" if ailing.others else ailing.node
-    paths = f"{ailing.usable} of {total} paths" if total else "no path"
-    return f"{name} on {where}: {paths} ({', '.join(ailing.codes())})" + (f", down: {listed(down, 1)}" if down else "")
+    paths = f"{condition.usable} of {condition.total} paths" if condition.total else "no path"
+    words = f"on {listed(nodes, 1)}: {paths} ({', '.join(condition.codes)})"
+    label = "down" if len(nodes) == 1 else f"down on {nodes[0]}"
+    return f"{words}, {label}: {listed(down, 1)}" if down else words

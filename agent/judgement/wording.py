@@ -1,27 +1,62 @@
-"""Findings for people: what is alike on several things or nodes is said once, with their names. Pure."""
+"""Grouping of findings for people: a problem that several LUNs or nodes share is reported once, with their names. Pure."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from store.codes.finding import About, Finding
 from store.errors import listed
 
 _NAMED = 3
 _TITLES = {About.LUN: "", About.STORAGE: "storage ", About.SUBSYSTEM: ""}
+_NONE = ("",)
+"""Stands in for the ids or the nodes of a finding that has none."""
+
+_Group = tuple[tuple[str, ...], tuple[str, ...]]
+"""Ids and nodes. The problem exists for each of the ids on each of the nodes."""
 
 
 def in_brief(findings: Iterable[Finding], name_of: Callable[[str], str]) -> list[Finding]:
-    """The findings in their order, each message with the names of what it is about and where."""
+    """Return the findings grouped, in their order. Each message starts with the affected LUNs and nodes, and is true of all of them."""
     alike: dict[tuple[object, ...], list[Finding]] = {}
     for each in findings:
         alike.setdefault((each.code, each.severity, each.message, each.hint, each.about), []).append(each)
-    return [_one(found, name_of) for found in alike.values()]
+    return [merged for same in alike.values() for merged in _merge(same, name_of)]
 
 
-def _one(found: list[Finding], name_of: Callable[[str], str]) -> Finding:
-    first = found[0]
-    ids = tuple(dict.fromkeys(name for each in found for name in each.ids))
-    nodes = tuple(sorted({node for each in found for node in each.nodes}))
-    title = _TITLES.get(first.about, "") + listed([name_of(name) if first.about is About.LUN else name for name in ids], _NAMED)
-    where = listed(nodes, _NAMED)
-    said = f"{title} on {where}: " if title.strip() and where else f"{title}: " if title.strip() else f"{where}: " if where else ""
-    return first._replace(message=f"{said}{first.message}", ids=ids, nodes=nodes)
+def _merge(findings: Sequence[Finding], name_of: Callable[[str], str]) -> Iterator[Finding]:
+    """Merge findings that differ only in their ids and nodes."""
+    first = findings[0]
+    arguments: dict[str, tuple[tuple[str, str, str], ...]] = {}
+    for each in findings:
+        for name in each.ids[:1]:
+            arguments[name] = arguments.get(name, ()) + each.arguments
+    for ids, nodes in _groups(findings):
+        title = _TITLES.get(first.about, "") + listed([name_of(name) if first.about is About.LUN else name for name in ids], _NAMED)
+        place = " on ".join(filter(str.strip, (title, listed(nodes, _NAMED))))
+        message = f"{place}: {first.message}" if place else first.message
+        yield first._replace(message=message, ids=ids, nodes=nodes, arguments=arguments.get(ids[0], ()) if ids else ())
+
+
+def _groups(findings: Sequence[Finding]) -> list[_Group]:
+    """Return few groups that contain exactly the affected pairs of id and node.
+
+    Either the nodes with the same ids form a group, or the ids with the same nodes. The first way is preferred, because a failed port
+    affects the LUNs of one node, and because it never gives more groups than there are nodes.
+    """
+    ids_by_node: dict[str, dict[str, None]] = {}
+    nodes_by_id: dict[str, dict[str, None]] = {}
+    for each in findings:
+        for name in each.ids or _NONE:
+            for node in each.nodes or _NONE:
+                ids_by_node.setdefault(node, {})[name] = None
+                nodes_by_id.setdefault(name, {})[node] = None
+    by_node = _with_same_members(ids_by_node)
+    by_id = [(ids, nodes) for nodes, ids in _with_same_members(nodes_by_id)]
+    return [(tuple(filter(None, ids)), tuple(sorted(filter(None, nodes)))) for ids, nodes in min(by_node, by_id, key=len)]
+
+
+def _with_same_members(members_by_key: dict[str, dict[str, None]]) -> list[tuple[list[str], list[str]]]:
+    """Return each distinct set of members with the keys that have it, both in their original order."""
+    groups: dict[frozenset[str], tuple[list[str], list[str]]] = {}
+    for key, members in members_by_key.items():
+        groups.setdefault(frozenset(members), (list(members), []))[1].append(key)
+    return list(groups.values())

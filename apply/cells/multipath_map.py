@@ -92,6 +92,12 @@ class MapDetail(Detail, frozen=True):
     """The paths that were learned or accepted."""
     priority: int | UnsetType = UNSET
     """The highest priority that multipathd is known to have given a path of it that serves I/O."""
+    read_only: bool | UnsetType = UNSET
+    """Whether the map is write-protected; UNSET if multipathd or an older version does not report it."""
+    better_group: int | UnsetType = UNSET
+    """The path group that I/O should switch to, if it is using a non-optimized group."""
+    left_out: Sequence[str] | UnsetType = UNSET
+    """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
     acked: ToldAcceptance | None = None
     health: str | UnsetType = UNSET
     """The state that a map would have that is `unexpected`."""

@@ -19,6 +19,7 @@ from apply.health.classify import PathMemory
 from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, forget, observe, rest, to_keep
 from apply.health.holddown import Shown, as_shown, show
 from apply.health.maps.derive import Derived, Memory, derive
+from apply.health.maps.outside import OutsidePaths
 from apply.health.maps.view import HostView
 from apply.health.nvme import NvmeKey, Subsystem, connections, is_subsystem, live, observe_nvme
 from apply.health.outcome import ApplyOutcome, ages, apply_cell
@@ -48,7 +49,7 @@ class DeviceFacts(PathFacts, Protocol):
 
     def path_size(self, dev: str) -> int | None: ...
 
-    def attached_wwids(self) -> frozenset[str]: ...
+    def attached_disks(self) -> Mapping[str, str]: ...
 
     def sessions(self) -> tuple[IscsiSession, ...]: ...
 
@@ -117,6 +118,7 @@ class HealthCollector:
         self._wall = wall
         self._one_at_a_time = asyncio.Lock()
         self._memory = Memory()
+        self._outside = OutsidePaths()
         self._idle: frozenset[IscsiSession] = frozenset()
         """The sessions without a disk at the last poll: one that has just logged in is still being scanned."""
         self._bare: tuple[IscsiSession, ...] = ()
@@ -267,7 +269,9 @@ class HealthCollector:
         idle = frozenset(session for session in sessions if not session.disks)
         self._bare, self._idle = tuple(sorted(idle & self._idle)), idle
         ways = frozenset((session.target, session.portal) for session in sessions)
-        return replace(view, sizes=sizes, path_sizes=paths, attached=self._devices.attached_wwids(), sessions=ways)
+        disks = self._devices.attached_disks()
+        outside = self._outside.update(disks, view.topology, self._devices.path_size, view.now)
+        return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=ways)
 
     def _facts_cells(self, view: HostView, truncated: int, fault: str) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []

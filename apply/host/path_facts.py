@@ -71,6 +71,9 @@ class NoFacts:
     def path_size(self, dev: str) -> int | None:
         return None
 
+    def attached_disks(self) -> Mapping[str, str]:
+        return {}
+
     def attached_wwids(self) -> frozenset[str]:
         return frozenset()
 

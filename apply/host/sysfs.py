@@ -78,11 +78,15 @@ class Sysfs:
 
     def attached_wwids(self) -> frozenset[str]:
         """WWIDs of the SCSI disks of this host as multipathd would name them, whether or not it looks at them."""
+        return frozenset(self.attached_disks().values())
+
+    def attached_disks(self) -> Mapping[str, str]:
+        """Return the WWID of each SCSI disk of this host by device name."""
         inodes = self._inodes()
         for name in self._known.keys() - inodes.keys():
             self._known.pop(name, None)  # an apply may look at the same time, in another thread
-        found = (self._device(name, inode) for name, inode in inodes.items() if name.startswith("sd"))
-        return frozenset(device.wwid for device in found if device is not None and device.wwid)
+        found = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
+        return {name: device.wwid for name, device in found if device is not None and device.wwid}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """The iSCSI sessions that are logged in."""

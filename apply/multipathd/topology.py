@@ -65,6 +65,7 @@ class Map(msgspec.Struct, frozen=True, gc=False):
     uuid: str = ""
     name: str = ""
     sysfs: str = ""
+    failback: str = ""
     queueing: str = "-"
     write_prot: str = ""
     dm_st: str = ""

@@ -30,5 +30,5 @@ def _lines(situation: Situation) -> Iterator[str]:
     if not judged.findings:
         yield f"{head}| nothing | nothing |"
     for found in judged.findings:
-        yield f"{head}| {found.severity}: `{found.code}`: {cell(found.message)} | {cell(found.hint) or 'nothing'} |"
+        yield f"{head}| {found.severity}: `{found.code}`: {cell(found.message)} | {cell(found.instructions()) or 'nothing'} |"
         head = "| | | "

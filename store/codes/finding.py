@@ -5,7 +5,11 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 
 from store.codes.entry import Code, Severity
+from store.codes.hints import NODE, fill, name_host, placeholders
 from store.codes.table import TABLE
+from store.errors import listed
+
+_NAMED_HOSTS = 3
 
 
 class About(StrEnum):
@@ -30,14 +34,45 @@ class Finding(NamedTuple):
     """The LUNs (by WWID), storages or subsystems (by NQN) that it is about; empty if it is about none."""
     nodes: tuple[str, ...] = ()
     """The nodes on which it is so."""
+    arguments: tuple[tuple[str, str, str], ...] = ()
+    """Values for the placeholders of `hint`, as (node, placeholder, value). They belong to the first of the `ids`.
+
+    The hint stays a template until it is shown, so that findings of different LUNs can be grouped, and split by node.
+    """
+
+    def instructions(self) -> str:
+        """Return the hint as people read it: its commands have the arguments of the first LUN and node, and say where to run them."""
+        if not self.nodes:
+            return self.hint
+        node = self.nodes[0]
+        values = {placeholder: value for owner, placeholder, value in self.arguments if owner == node}
+        if self.ids and self.about in (About.LUN, About.SUBSYSTEM):
+            # A map's name may mean another LUN on the node that runs the command, so `pathmesh` gets the WWID.
+            # In other findings NODE can stand for a node that the admin must choose, such as the one to retire.
+            values |= {"LUN": self.ids[0], NODE: node}
+        used = placeholders(self.hint) & values.keys()
+        if not used:
+            return name_host(self.hint, listed(self.nodes, _NAMED_HOSTS))
+        others = [kind for kind, many in (("LUNs", len(self.ids) > 1 and used != {NODE}), ("nodes", len(self.nodes) > 1)) if many]
+        hint = fill(name_host(self.hint, node), values)
+        return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
 
     def json(self) -> dict[str, Any]:
         """As the doctor tells it."""
-        return {**self._asdict(), "ids": list(self.ids), "nodes": list(self.nodes)}
+        return {
+            "code": self.code,
+            "severity": self.severity,
+            "message": self.message,
+            "hint": self.instructions(),
+            "about": self.about,
+            "ids": list(self.ids),
+            "nodes": list(self.nodes),
+        }
 
     def problem(self) -> dict[str, Any]:
         """As the status tells it among the problems."""
-        return {"code": self.code, "key": "", "option": "", "message": self.message, "hint": self.hint, "severity": self.severity}
+        hint = self.instructions()
+        return {"code": self.code, "key": "", "option": "", "message": self.message, "hint": hint, "severity": self.severity}
 
 
 def finding(

@@ -9,14 +9,21 @@ PATH_FAILED = MAPS.code(
     WARNING,
     "a path has failed",
     "ein Pfad ist ausgefallen",
-    "look at the fabric, the array's port and the cable; `pathmesh node maps` names the path",
+    "Check the fabric, the array port and the cable. `pathmesh node maps NODE` shows the failed path",
 )
 PATH_LOST = MAPS.code(
     "path-lost",
     WARNING,
     "an expected path is gone",
     "ein erwarteter Pfad ist weg",
-    "bring it back; if it is meant to be gone: `pathmesh lun accept`",
+    "Restore the path. If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+)
+PATH_LEFT_OUT = MAPS.code(
+    "path-left-out",
+    WARNING,
+    "a path exists on the host but is not in the map: multipathd leaves out a path that returns after its LUN has grown",
+    "ein Pfad ist vorhanden, fehlt aber in der Map: multipathd lässt einen Pfad weg, der nach dem Vergrößern der LUN zurückkehrt",
+    "If the map still has the old size, rescan its paths and run `multipathd resize map MAP` on NODE. Then run `multipathd add path PATH`",
 )
 PATH_SUSPECT = MAPS.code(
     "path-suspect",
@@ -37,7 +44,7 @@ PATH_PHANTOM = MAPS.code(
     WARNING,
     "multipathd holds a path that has no device",
     "multipathd führt einen Pfad, der kein Gerät hat",
-    "it should go by itself; else `multipathd reconfigure`",
+    "The path usually disappears after a moment. If it stays, run `multipathd reload map MAP` on NODE",
 )
 LUN_UNMAPPED = MAPS.code(
     "lun-unmapped",
@@ -51,7 +58,7 @@ MERGED_LUNS = MAPS.code(
     ERROR,
     "data at risk: its paths lead to different disks",
     "Daten in Gefahr: ihre Pfade führen zu verschiedenen Platten",
-    "stop using it: what is written to one disk is not on the other (`pathmesh node maps` names them); "
+    "stop using it: what is written to one disk is not on the other (`pathmesh node maps NODE` lists the disks); "
     "then correct the array: no two LUNs may have one WWID",
 )
 LUN_SHRUNK = MAPS.code(
@@ -66,28 +73,28 @@ PATH_SIZES_DIFFER = MAPS.code(
     WARNING,
     "it grew, and not all of its paths know it",
     "sie wurde größer, und nicht alle ihre Pfade wissen es",
-    "rescan the paths, then `multipathd resize map NAME`",
+    "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`",
 )
 MAP_NOT_RESIZED = MAPS.code(
     "map-not-resized",
     WARNING,
     "it grew, and its map did not",
     "sie wurde größer, ihre Map nicht",
-    "`multipathd resize map NAME`",
+    "Run `multipathd resize map MAP` on NODE",
 )
 SIZES_DIFFER = MAPS.code(
     "sizes-differ",
     WARNING,
     "other nodes see more of it: it grew, and this node was not rescanned",
     "andere Knoten sehen mehr davon: sie ist gewachsen, und dieser Knoten wurde nicht neu eingelesen",
-    "rescan its paths on the nodes that see less, then `multipathd resize map NAME` there",
+    "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`",
 )
 SINGLE_PATH = MAPS.code(
     "single-path",
     WARNING,
     "a single path is usable",
     "ein einziger Pfad ist nutzbar",
-    "bring the others back; if one is meant, set `min-paths` to 1",
+    "Restore the other paths. If this LUN has one path by design, run `pathmesh lun set LUN min-paths=1`",
 )
 BELOW_MIN_PATHS = MAPS.code(
     "below-min-paths",
@@ -108,7 +115,7 @@ FEWER_THAN_PEERS = MAPS.code(
     WARNING,
     "fewer paths than on most other nodes",
     "weniger Pfade als auf den meisten anderen Knoten",
-    "look at the zoning and the LUN masking of this host; if it is right: `pathmesh lun accept`",
+    "Check the zoning and the LUN masking of NODE. If they are correct, run `pathmesh lun accept LUN --node NODE`",
 )
 PATHS_NOT_LEARNED = MAPS.code(
     "paths-not-learned",
@@ -121,7 +128,21 @@ NO_OPTIMIZED = MAPS.code(
     WARNING,
     "no optimized path is left: it works by the array's second-best ports",
     "kein optimierter Pfad ist übrig: sie arbeitet über die zweitbesten Ports des Arrays",
-    "bring the paths to the controller back that owns the LUN; if these are the right ones: `pathmesh lun accept`",
+    "Restore the paths to the controller that owns the LUN. If the current paths are correct, run `pathmesh lun accept LUN --node NODE`",
+)
+NON_OPTIMIZED_GROUP = MAPS.code(
+    "non-optimized-group",
+    WARNING,
+    "I/O is using a non-optimized path group although an optimized group is usable",
+    "I/O nutzt eine nicht optimierte Pfadgruppe, obwohl eine optimierte Gruppe nutzbar ist",
+    "Run `multipathd switch map MAP group GROUP` on NODE. To switch back automatically, set the option `failback` to `immediate`",
+)
+MAP_READ_ONLY = MAPS.code(
+    "map-read-only",
+    WARNING,
+    "the map is read-only although other nodes can write to the LUN",
+    "die Map ist schreibgeschützt, obwohl andere Knoten auf die LUN schreiben können",
+    "Remove the write protection for this host on the array. Then rescan the paths on NODE and run `multipathd reload map MAP`",
 )
 STANDBY_ONLY = MAPS.code(
     "standby-only",
@@ -149,7 +170,7 @@ SUSPENDED = MAPS.code(
     ERROR,
     "the map is suspended: all I/O to it hangs",
     "die Map ist angehalten: alles I/O darauf hängt",
-    "find out who left it so: `dmsetup info`; then `dmsetup resume`",
+    "Check with `dmsetup info MAP` on NODE that no operation is in progress, then run `dmsetup resume MAP`",
 )
 UNMANAGEABLE_WWID = MAPS.code(
     "unmanageable-wwid",
@@ -162,7 +183,8 @@ CONTROLLER_LOST = MAPS.code(
     WARNING,
     "native NVMe: a connection is lost",
     "natives NVMe: eine Verbindung ist verloren",
-    "look at the network, then `nvme connect-all`; `ctrl_loss_tmo -1` keeps the kernel trying. Is it meant? `pathmesh lun accept`",
+    "look at the network, then `nvme connect-all`; `ctrl_loss_tmo -1` keeps the kernel trying."
+    " If the connection was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
 )
 ANA_INACCESSIBLE = MAPS.code(
     "ana-inaccessible",
@@ -199,7 +221,7 @@ NOT_ASSEMBLED = ABSENT.code(
     ERROR,
     "its paths are visible, but there is no map",
     "ihre Pfade sind sichtbar, aber es gibt keine Map",
-    "`pathmesh apply` on that node says why",
+    "Run `pathmesh apply` on NODE to see the cause",
 )
 BLACKLISTED = ABSENT.code(
     "blacklisted",
@@ -244,7 +266,7 @@ NOT_REPORTED = ABSENT.code(
     WARNING,
     "the node does not report it",
     "der Knoten meldet sie nicht",
-    "`pathmesh doctor` on that node",
+    "Run `pathmesh doctor` on NODE",
 )
 
 UNKNOWN = Chapter("Reasons: the state is not known", "What was known last stands beside it. multipathd's own faults are below.")
@@ -308,15 +330,16 @@ IO_HANGS = FLAGS.code(
     ERROR,
     "I/O hangs: no path is left and it waits for one, or a map is suspended",
     "I/O hängt: kein Pfad ist übrig und es wartet auf einen, oder eine Map ist angehalten",
-    "bring a path back: `pathmesh matrix --state failed`; `multipathd disablequeueing map NAME` ends the waiting, and the I/O that waits is"
-    " lost; a suspended map: `dmsetup resume`; see also `no-path-retry`",
+    "Restore a path (`pathmesh lun show LUN` lists the failed ones). To fail the queued I/O instead, which loses it, run"
+    " `multipathd disablequeueing map MAP` on NODE. The option `no-path-retry` limits the waiting",
 )
 MAP_DIFFERS = FLAGS.code(
     "map-differs",
     WARNING,
     "the live map does something else than what is configured for it",
     "die laufende Map tut etwas anderes, als für sie konfiguriert ist",
-    "`pathmesh apply` says in what; `multipathd reload map NAME` loads it anew; see also `path-grouping-policy` and `detect-prio`",
+    "Run `pathmesh apply` on NODE to see the difference, and `multipathd reload map MAP` to reload the map."
+    " See also `path-grouping-policy` and `detect-prio`",
 )
 SESSION_WITHOUT_PATH = FLAGS.code(
     "session-without-path",
@@ -330,14 +353,14 @@ MORE_THAN_PEERS = FLAGS.code(
     WARNING,
     "more paths than on most other nodes",
     "mehr Pfade als auf den meisten anderen Knoten",
-    "compare the zoning and masking of this host; if it is right: `pathmesh lun accept`",
+    "Check the zoning and the LUN masking of NODE. If they are correct, run `pathmesh lun accept LUN --node NODE`",
 )
 UNLIKE_PEER = FLAGS.code(
     "unlike-peer",
     WARNING,
     "another number of paths than elsewhere, and nobody knows which is right",
     "eine andere Zahl von Pfaden als anderswo, und niemand weiß, welche stimmt",
-    "compare zoning and masking of the hosts; where it is right: `pathmesh lun accept`",
+    "Compare the zoning and the LUN masking of the nodes. If those of NODE are correct, run `pathmesh lun accept LUN --node NODE`",
 )
 SINGLE_FAILURE_DOMAIN = FLAGS.code(
     "single-failure-domain",
@@ -351,6 +374,6 @@ MIXED_LUN_NUMBERS = FLAGS.code(
     INFO,
     "its paths have different LUN numbers: one may be left over from an earlier mapping",
     "ihre Pfade haben verschiedene LUN-Nummern: einer kann von einer früheren Zuordnung übrig sein",
-    "`pathmesh node maps` names them. Unless the array numbers it so, delete the left-over path and rescan; "
+    "`pathmesh node maps NODE` shows the numbers. Unless the array numbers it so, delete the left-over path and rescan; "
     "`pathmesh defaults set recheck-wwid=yes` finds such",
 )

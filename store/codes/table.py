@@ -1,11 +1,11 @@
 """The one table of codes: doctor, command line, web page and documents take severity, words and advice from here. Pure."""
 
-import re
 from collections.abc import Mapping
 
 from store.codes.cluster import ALARMS, MEMBERSHIP
 from store.codes.entry import Code, Entry, Severity
 from store.codes.files import IDENTITY, JOIN, SIMULATED, START
+from store.codes.hints import fill
 from store.codes.host import APPLY, DAEMON, NOTES
 from store.codes.maps import ABSENT, FLAGS, MAPS, UNKNOWN
 from store.codes.settings import SETTINGS
@@ -62,8 +62,7 @@ def told(code: str) -> str:
 def advice(code: str, **facts: str) -> str:
     """What to do about a code, with facts for words in capitals: `advice(VG_MISSING, ID="guests")`. Empty if nothing has to be done."""
     entry = explain(code)
-    text = entry.hint if entry is not None else ""
-    return re.sub(r"\b[A-Z]+\b", lambda found: facts.get(found[0], found[0]), text)
+    return fill(entry.hint, facts) if entry is not None else ""
 
 
 def worst_first(code: str) -> tuple[int, int, str]:

@@ -202,6 +202,7 @@ def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None,
     others = (
         view.model.luns.get(wwid),
         view.sizes.get(wwid),
+        view.outside_map.get(wwid),
         view.peer_sizes.get(wwid),
         view.peer_priorities.get(wwid),
         view.does_otherwise(wwid),

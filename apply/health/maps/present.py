@@ -1,6 +1,7 @@
 """The cell of a map that multipathd has. Pure."""
 
 import re
+from collections.abc import Collection
 from functools import lru_cache
 
 import msgspec
@@ -14,7 +15,7 @@ from apply.health.expected import Baseline, Compared
 from apply.health.identity import single_failure_domain
 from apply.health.maps.disk import Disk, DiskFaults, array_name, differs, disk_faults, with_disk
 from apply.health.maps.expectation import compared, expectation
-from apply.health.maps.priorities import is_optimized
+from apply.health.maps.priorities import better_group, is_optimized
 from apply.health.maps.view import HostView
 from apply.health.observation import MapView
 from apply.multipathd.topology import clean
@@ -24,6 +25,8 @@ from store.codes.maps import (
     MAP_DIFFERS,
     MERGED_LUNS,
     MORE_THAN_PEERS,
+    NON_OPTIMIZED_GROUP,
+    PATH_LEFT_OUT,
     PATHS_NOT_LEARNED,
     SESSION_WITHOUT_PATH,
     SINGLE_FAILURE_DOMAIN,
@@ -36,6 +39,7 @@ from store.limits import limit
 MAX_PATHS_LISTED = limit("paths_per_lun")
 """Paths listed one by one in a cell; all of them are counted."""
 _BESIDE_PEERS = {Compared.MORE: MORE_THAN_PEERS, Compared.UNLIKE: UNLIKE_PEER}
+_READ_ONLY = {"ro": True, "rw": False}
 _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
@@ -50,9 +54,16 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
     present = [path.id for path in found.paths]
     expected = expectation(view, managed, wwid, baseline, present)
     on_disk = disk_faults(disk.seen, disk.told, disk.sizes, view.sizes.get(wwid), disk.size) if disk is not None else DiskFaults()
+    switch_to = better_group(found)
+    left_out = _left_out(view, wwid, expected.names.difference(present))
     verdict = map_verdict(
         [path.cls for path in found.paths],
-        [*(path.reason for path in found.paths if path.reason), *on_disk.faults],
+        [
+            *(path.reason for path in found.paths if path.reason),
+            *on_disk.faults,
+            *([PATH_LEFT_OUT] if left_out else []),
+            *([NON_OPTIMIZED_GROUP] if switch_to else []),
+        ],
         present,
         expected,
         suspended=found.suspended,
@@ -68,7 +79,9 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
         health = state
         state = state if IO_HANGS in flags else "unexpected"
     detail = _detail(view, found, expected, verdict, baseline, disk)
-    detail = msgspec.structs.replace(detail, allowed=managed is not None, health=health, flags=flags)
+    detail = msgspec.structs.replace(
+        detail, allowed=managed is not None, health=health, flags=flags, better_group=switch_to or UNSET, left_out=left_out or UNSET
+    )
     if not _MANAGEABLE.fullmatch(wwid):
         reasons = (UNMANAGEABLE_WWID, *reasons)
     return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.told(), _measures(found).told(), view.wall)
@@ -76,7 +89,18 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
 
 def _is_learning(view: HostView, lun: Lun, expected: PathExpectation) -> bool:
     """Whether it will be known how many paths a LUN should have, and is not yet: one that was missing from the start shows by nothing."""
-    return expected.count is None and lun.expected_paths != "none" and view.model.settings.expected_paths != "none"
+    return expected.source in ("none", "peers") and lun.expected_paths != "none" and view.model.settings.expected_paths != "none"
+
+
+def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
+    """Return the path devices that multipathd should have added to the map.
+
+    multipathd refuses a path that is larger than the map, and does not try again after the map is resized. A device of the map's size
+    counts only while an expected path is missing, because an admin may have blacklisted it.
+    """
+    map_size = view.sizes.get(wwid, 0)
+    outside = view.outside_map.get(wwid, {})
+    return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
 
 
 def _known_priority(view: HostView, wwid: str, baseline: Baseline) -> int:
@@ -140,6 +164,7 @@ def _detail(
         **(disk.told._asdict() if disk is not None else {}),
         baseline=list(baseline.identities),
         priority=baseline.priority or UNSET,
+        read_only=_READ_ONLY.get(found.map.write_prot, UNSET),
         acked=baseline.told_acceptance(),
     )
 

@@ -36,6 +36,8 @@ class HostView(Struct, frozen=True):
     seen: Mapping[str, Seen] = {}
     sizes: Mapping[str, int] = {}
     path_sizes: Mapping[str, Mapping[str, int]] = {}
+    outside_map: Mapping[str, Mapping[str, int]] = {}
+    """By WWID, the sizes of the path devices that exist on the host and are not part of the LUN's map."""
     facts: PathFacts = field(default_factory=NoFacts)
     attached: frozenset[str] = frozenset()
     outcome: ApplyOutcome | None = None
@@ -55,7 +57,7 @@ class HostView(Struct, frozen=True):
     def by_lun(self) -> list[Mapping[str, object]]:
         """All that is known here of single LUNs beside their maps, and that the cell of a map may go by."""
         differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
-        return [self.model.luns, self.seen, self.sizes, self.path_sizes, self.peer_sizes, self.peer_priorities, differing]
+        return [self.model.luns, self.seen, self.sizes, self.path_sizes, self.outside_map, self.peer_sizes, self.peer_priorities, differing]
 
     def may_carry(self, lun: Lun) -> bool:
         """Whether a LUN may have a map on this node."""

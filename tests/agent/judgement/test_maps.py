@@ -58,7 +58,7 @@ def test_a_lun_that_grew_is_degraded_where_that_was_not_seen(judged: Any) -> Non
     assert row.state is RollUp.DEGRADED and states(row) == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
     [found] = row.findings
     assert found.message == "nodes see different sizes: n2 sees 128 MiB, n1, n3 192 MiB"
-    assert found.hint == "on n2: rescan its paths, then `multipathd resize map pool`"
+    assert found.instructions() == "Rescan all paths of the LUN on n2, then run `multipathd resize map pool`"
 
 
 def test_a_node_that_says_itself_what_to_do_is_told_nothing_else(judged: Any) -> None:
@@ -69,7 +69,7 @@ def test_a_node_that_says_itself_what_to_do_is_told_nothing_else(judged: Any) ->
 def test_a_lun_that_became_smaller_is_a_fault_and_nobody_is_told_to_resize(judged: Any) -> None:
     row = judged({"n1": seen(size_bytes=192 * MIB), "n2": seen("failed", "lun-shrunk")}, expected=("n1", "n2"))
     assert row.state is RollUp.FAILED and [each.code for each in row.findings] == ["lun-shrunk"]
-    assert "rescan" not in row.findings[0].hint
+    assert "rescan" not in row.findings[0].hint.lower()
 
 
 def test_a_map_that_nobody_configured_is_as_well_as_its_paths_if_somebody_uses_it(judged: Any) -> None:
@@ -94,7 +94,8 @@ def test_a_hanging_lun_that_is_configured_no_more_stays_failed_and_can_be_ended(
     row = judged({"n1": seen("unexpected", "all-paths-failed", health="failed", flags=["io-hangs"], used_by=[])})
     assert row.state is RollUp.FAILED and row.nodes["n1"].state is CellState.FAILED
     [hangs] = [each for each in row.findings if each.code == "io-hangs"]
-    assert "`multipathd disablequeueing map pool`" in hangs.hint and "lost" in hangs.hint and "`multipath -f pool`" in hangs.hint
+    hint = hangs.instructions()
+    assert "`multipathd disablequeueing map pool` on n1" in hint and "lost" in hint and "`multipath -f pool`" in hint
 
 
 @pytest.mark.parametrize("flag", FLAGS.entries)
@@ -134,3 +135,26 @@ def test_a_detail_that_makes_no_sense_spoils_nothing(judged: Any, nonsense: Any)
 
 def test_sizes_are_told_as_exactly_as_a_difference_needs() -> None:
     assert [size_words(size) for size in (512, 128 * MIB, 1536 * MIB, 2**40 + 2**33)] == ["512 B", "128 MiB", "1.5 GiB", "1.01 TiB"]
+
+
+@pytest.mark.parametrize(
+    ("read_only", "named"),
+    [
+        ((False, True, False), ("n2",)),
+        ((True, True, False), ("n1", "n2")),
+        ((True, True, True), ()),
+        ((True, None, None), ()),  # older versions do not report it
+    ],
+)
+def test_a_map_that_is_read_only_on_some_nodes_is_a_warning_there(judged, read_only, named):
+    cells = {f"n{number}": seen() if value is None else seen(read_only=value) for number, value in enumerate(read_only, 1)}
+    row = judged(cells, expected=tuple(cells))
+    assert [(each.code, each.nodes) for each in row.findings] == ([("map-read-only", named)] if named else [])
+    assert row.state is (RollUp.DEGRADED if named else RollUp.HEALTHY)
+
+
+@pytest.mark.parametrize(("used_by", "codes"), [([], []), (["mount /srv"], ["map-read-only"])])
+def test_an_unconfigured_read_only_map_matters_only_if_it_is_in_use(judged, used_by, codes):
+    unconfigured = {"health": "healthy", "used_by": used_by}
+    row = judged({"n1": seen("unexpected", read_only=False, **unconfigured), "n2": seen("unexpected", read_only=True, **unconfigured)})
+    assert [each.code for each in row.findings] == codes

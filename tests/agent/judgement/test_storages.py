@@ -56,7 +56,7 @@ def test_each_fault_of_a_group_is_told_with_what_to_do(judged: Any, reason: Code
 
 def test_a_lun_that_carries_a_copy_is_told_with_its_device(judged: Any) -> None:
     row = judged({"n1": Cell(MULTIPATH_MAP, "361", "healthy", (), {"flags": [COPIED_LUN]})}, expected=("n1",))
-    assert "`vgimportclone /dev/disk/by-id/dm-uuid-mpath-361`" in row.findings[0].hint
+    assert "`vgimportclone /dev/disk/by-id/dm-uuid-mpath-361` (on n1)" in row.findings[0].instructions()
 
 
 def test_what_nodes_tell_with_other_facts_is_told_apart(judged: Any) -> None:

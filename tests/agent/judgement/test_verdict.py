@@ -58,7 +58,8 @@ def test_the_fewest_paths_come_first_and_hide_no_error() -> None:
     said = verdict(evidence(ailing("a", 7, 7, reason="lun-shrunk"), ailing("b", 3, 5), ailing("c", 6, 1), ailing("d", 2, 2)))
     *parts, last = said.summary.split("; ")
     assert last == "one path left: c on n2"
-    assert parts[0] == "c on n2 and 1 more: 1 of 8 paths (path-failed)"
+    assert parts[0] == "c on n2: 1 of 8 paths (path-failed), and on n1: 6 of 8 paths (path-failed)"
+    assert parts[1] == "d on n1 and 1 more: 2 of 8 paths (path-failed)"
     assert [part.split()[0] for part in parts] == ["c", "d", "b", "and", "a"] and "lun-shrunk" in parts[-1]
     assert (said.status, said.values["paths_min"]) == (Status.CRITICAL, 1)
 

@@ -426,8 +426,8 @@ async def test_the_kernel_is_looked_at_beside_the_loop() -> None:
     turned = threading.Event()
 
     class Slow(NoFacts):
-        def attached_wwids(self) -> frozenset[str]:
-            return frozenset({"loop-turned"} if turned.wait(5) else ())
+        def attached_disks(self) -> dict[str, str]:
+            return {"sdz": "loop-turned"} if turned.wait(5) else {}
 
         def ancestry(self, dev: str) -> str | None:
             assert threading.current_thread() is not threading.main_thread()

@@ -15,7 +15,7 @@ def test_a_finding_says_the_same_in_both_forms() -> None:
 
 def test_a_finding_says_what_the_table_has_unless_the_case_is_known_better() -> None:
     entry = TABLE[DIVERGED]
-    assert finding(DIVERGED) == (DIVERGED, entry.severity, entry.words, entry.hint, About.NODE, (), ())
+    assert finding(DIVERGED) == (DIVERGED, entry.severity, entry.words, entry.hint, About.NODE, (), (), ())
     assert finding(DIVERGED, "n1 and n2", "look", Severity.INFO, ids="a", nodes="b")[1:] == (
         "info",
         "n1 and n2",
@@ -23,4 +23,5 @@ def test_a_finding_says_what_the_table_has_unless_the_case_is_known_better() -> 
         "node",
         ("a",),
         ("b",),
+        (),
     )

@@ -58,6 +58,7 @@ def test_a_healthy_map_in_full() -> None:
         "path_list": [{"id": names[0], "group": 1, **row}, {"id": names[1], "group": 2, **row}],
         "baseline": names,
         "priority": 1,
+        "read_only": False,
         "acked": None,
     }  # fmt: skip
     assert found.measures["devs"] == {names[0]: "sdb", names[1]: "sdd"}
@@ -193,7 +194,7 @@ def test_until_it_has_learned_a_node_says_that_it_does_not_know() -> None:
 def test_while_a_node_learns_the_others_know_more() -> None:
     window, two = model(learn_window_seconds=600), [a_map(fc("sda"), fc("sdb"))]
     known = only(view(two, model=window, peer_sizes={W: (2, 2)}))
-    assert (known.state, known.reasons, known.detail["paths"]["expected_source"]) == ("healthy", (), "peers")
+    assert (known.state, known.reasons, known.detail["paths"]["expected_source"]) == ("healthy", ("paths-not-learned",), "peers")
     fewer = only(view(two, model=window, peer_sizes={W: (4,)}))
     assert (fewer.state, fewer.reasons, fewer.detail["paths"]["expected"]) == ("degraded", ("fewer-than-peers",), 4)
 

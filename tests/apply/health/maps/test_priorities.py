@@ -3,6 +3,7 @@
 import pytest
 
 from apply.health.expected import Acceptance, Baseline, accept, prefer
+from apply.multipathd.topology import PathGroup
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 
 NOT_OPTIMIZED = ("degraded", ("no-optimized",))
@@ -46,3 +47,35 @@ def test_a_fall_is_told_until_somebody_accepts_it() -> None:
 def test_only_a_higher_priority_is_news() -> None:
     assert prefer(Baseline(priority=5), 5) == prefer(Baseline(priority=5), 1) == Baseline(priority=5)
     assert prefer(Baseline(), 5) == Baseline(priority=5)
+
+
+def grouped_map(*groups, **words):
+    """Return a map with one path per group. Each group is (dm state, priority, further words of its path)."""
+    path_groups = tuple(
+        PathGroup(group=number, dm_st=state, paths=(fc(dev, pri=priority, **path_words),))
+        for number, (dev, (state, priority, path_words)) in enumerate(zip(("sda", "sdb", "sdc"), groups, strict=False), 1)
+    )
+    return a_map(path_groups=path_groups, **{"hwhandler": "1 alua", "failback": "manual", **words})
+
+
+@pytest.mark.parametrize(
+    ("found", "switch_to"),
+    [
+        (grouped_map(("enabled", 50, {}), ("active", 10, {})), 1),
+        (grouped_map(("active", 90, {}), ("enabled", 50, {})), 2),  # the preferred port group is not the optimized one
+        (grouped_map(("active", 2, {}), ("enabled", 3, {}), ("enabled", 6, {}), hwhandler="1 rdac"), 3),
+        (grouped_map(("active", 50, {}), ("enabled", 10, {})), None),
+        (grouped_map(("enabled", 50, {}), ("active", 50, {})), None),
+        (grouped_map(("enabled", 130, {}), ("active", 50, {})), None),
+        (grouped_map(("enabled", 50, {}), ("enabled", 10, {})), None),  # no I/O since the table was loaded
+        (grouped_map(("enabled", 50, {}), ("active", 10, {}), failback="XX........ 2/10"), None),
+        (grouped_map(("enabled", 50, {"dm_st": "failed"}), ("active", 10, {})), None),
+        (grouped_map(("enabled", 50, {"marginal_st": "marginal"}), ("active", 10, {})), None),
+        (grouped_map(("enabled", 50, {"chk_st": "ghost"}), ("active", 10, {})), None),
+    ],
+)
+def test_io_on_a_non_optimized_group_is_reported_if_a_better_group_works(found, switch_to):
+    reported = only(view([found]))
+    assert reported.detail.get("better_group") == switch_to
+    assert ("non-optimized-group" in reported.reasons) == (switch_to is not None)
+    assert switch_to is None or reported.state == "degraded"

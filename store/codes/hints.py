@@ -1,0 +1,47 @@
+"""Completion of hints, so that the commands in them can be pasted. Pure.
+
+A hint in the code table is a template. Its commands are in backticks, and a word in capitals inside a command is a placeholder, as in
+`multipathd resize map MAP`. Outside commands only NODE is a placeholder, because words such as LUN are ordinary text there.
+"""
+
+import re
+import shlex
+from collections.abc import Mapping
+
+NODE = "NODE"
+_COMMAND_OR_NODE = re.compile(rf"`[^`]*`|\b{NODE}\b")
+_PLACEHOLDER = re.compile(r"(?<![\w'.-])[A-Z]+(?![\w'.-])")
+_HOST_COMMAND = re.compile(
+    r"`(?:apt|dmsetup|iscsiadm|iscsi-iname|journalctl|lvmdevices|modprobe|mpathpersist|multipathd?|nvme|pvesm status|pvs|systemctl|udevadm"
+    r"|update-initramfs|vgchange|vgimportclone|vgrename|vgs"
+    r"|pathmesh (?:alerts test|apply|doctor|lun accept-adapter|render|settings check|storage (?:de)?activate))(?: [^`]*)?`"
+)
+"""Commands whose effect or answer depends on the host that runs them. The other `pathmesh` commands work on every node."""
+
+
+def placeholders(hint: str) -> set[str]:
+    """Return the placeholders that a hint contains."""
+    return {name for part in _COMMAND_OR_NODE.findall(hint) for name in _PLACEHOLDER.findall(part)}
+
+
+def fill(hint: str, values: Mapping[str, str]) -> str:
+    """Return the hint with these values in place of their placeholders. Values inside commands are quoted for the shell."""
+
+    def replace_part(part: re.Match[str]) -> str:
+        if part[0] == NODE:
+            return values.get(NODE, NODE)
+        return _PLACEHOLDER.sub(lambda word: _quote(values[word[0]]) if word[0] in values else word[0], part[0])
+
+    return _COMMAND_OR_NODE.sub(replace_part, hint)
+
+
+def name_host(hint: str, hosts: str) -> str:
+    """Return the hint with the hosts named after its first host-specific command, unless the hint already says where to run it."""
+    if re.search(rf"\b[Oo]n (?:{NODE}|{re.escape(hosts)})(?![\w-])", hint):
+        return hint
+    return _HOST_COMMAND.sub(lambda command: f"{command[0]} (on {hosts})", hint, count=1)
+
+
+def _quote(value: str) -> str:
+    """Quote a value for the shell. A backtick would end the command in the hint's text, so it is written as an escape sequence."""
+    return shlex.quote(value).replace("`", r"'$'\x60''")

@@ -1,0 +1,25 @@
+"""The notes and the problems on the status screen."""
+
+from agent.cli.console import Console
+from agent.cli.selection import EVERYTHING
+from agent.cli.status_screen import FINDINGS_SHOWN, screen
+
+
+def status_text(**document):
+    return "\n".join(screen(Console(), EVERYTHING, document))
+
+
+def test_luns_whose_paths_are_being_learned_are_named():
+    luns = [
+        {"wwid": "36a", "alias": "fresh", "state": "healthy", "nodes": {"n1": {"state": "healthy", "reasons": ["paths-not-learned"]}}},
+        {"wwid": "36b", "alias": "old", "state": "healthy", "nodes": {"n1": {"state": "healthy", "reasons": []}}},
+    ]
+    [note] = [line for line in status_text(luns=luns).splitlines() if "not learned yet" in line]
+    assert note.endswith(": fresh")
+    assert "not learned" not in status_text(luns=luns[1:])
+
+
+def test_many_problems_of_one_kind_do_not_hide_another_kind():
+    missing = [{"code": "vg-missing", "severity": "error", "message": f"storage s{number}"} for number in range(FINDINGS_SHOWN + 10)]
+    text = status_text(findings=[*missing, {"code": "path-failed", "severity": "warning", "message": "pool on n2"}])
+    assert "path-failed: pool on n2" in text and "and 11 more" in text

@@ -1,0 +1,32 @@
+"""Placeholders and host names in hints."""
+
+import re
+import subprocess
+
+import pytest
+
+from store.codes.finding import finding
+from store.codes.hints import fill, name_host
+from store.codes.host import DAEMON_DOWN
+
+
+def test_placeholders_are_filled_in_commands_and_ordinary_text_is_kept():
+    hint = "Check the LUN masking of NODE, then run `pathmesh lun accept LUN --node NODE`"
+    assert fill(hint, {"LUN": "36a", "NODE": "n2"}) == "Check the LUN masking of n2, then run `pathmesh lun accept 36a --node n2`"
+
+
+@pytest.mark.parametrize("name", ["my disk", "a;b", "$(id)", "it's", "a`b`", "NODE", "*"])
+def test_a_name_reaches_the_command_unchanged(name):
+    [command] = re.findall(r"`([^`]*)`", fill("Run `printf %s MAP`", {"MAP": name, "NODE": "n1"}))
+    assert subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=True).stdout == name
+
+
+def test_a_host_command_names_its_hosts():
+    assert finding(DAEMON_DOWN, nodes=["n1", "n2"]).json()["hint"].startswith("`systemctl start multipathd` (on n1, n2)")
+    assert name_host("see `pathmesh matrix` and `min-paths`", "n1") == "see `pathmesh matrix` and `min-paths`"
+    assert name_host("on n1: `pathmesh apply`", "n1") == "on n1: `pathmesh apply`"
+    assert name_host("on n12 it works: `pathmesh apply`", "n1") == "on n12 it works: `pathmesh apply` (on n1)"
+
+
+def test_a_node_that_the_admin_must_choose_is_not_replaced_by_the_reporting_node():
+    assert finding(DAEMON_DOWN, hint="`pathmesh member retire NODE`", nodes=["n1"]).instructions() == "`pathmesh member retire NODE`"
