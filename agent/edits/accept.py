@@ -7,6 +7,7 @@ from typing import NamedTuple
 from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
+from apply.config.wwid_digits import WwidDigits
 from apply.health.identity import is_lasting, single_failure_domain
 from store.errors import ConflictError, UsageError, listed
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
@@ -82,7 +83,9 @@ async def accept(
     kind = NVME_SUBSYSTEM if wwid in picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     row = picture.rows(kind).get(wwid)
     if row is None or (kind == MULTIPATH_MAP and wwid not in picture.config.model.luns):
-        raise UsageError(f"LUN {wwid} is not on the allow-list: nothing is expected of it", code="not-found", hint="see `pathmesh lun ls`")
+        meant = WwidDigits(picture.config.model.luns).contained_in(wwid)
+        hint = f"did you mean {meant}?" if meant else "see `pathmesh lun ls`"
+        raise UsageError(f"LUN {wwid} is not on the allow-list: nothing is expected of it", code="not-found", hint=hint)
     reporters = picture.reporters()
     accepted: dict[str, Paths] = {}
     left_out: dict[str, str] = {}

@@ -17,7 +17,7 @@ from apply.config.model import Model, Order, build
 from apply.config.parts import Indivisible, edit_bytes, in_parts
 from apply.config.shared_models import Build, SharedModels
 from apply.config.sightings import NOBODY, Hosts
-from apply.config.unseen import nobody_sees
+from apply.config.unseen import nobody_sees, with_suggestions
 from apply.config.validate import canonical, check_edit, check_excerpt, enough_to_check, refused
 from apply.options.problems import Problem
 from store.codes.entry import Severity
@@ -133,7 +133,7 @@ def outcome(before: Document, made: Draft, known: Known) -> Outcome:
         text_digest(new.whole),
         text_digest(made.after.get(OVERRIDES, {}).get("text", "")),
         (
-            *made.problems,
+            *with_suggestions(made.problems, made.after, known.hosts),
             *(problem for problem in expected if problem.key in made.changes),
             *(nobody_sees(before, made.after, known.hosts) if len(had) < len(made.changes) else ()),
         ),

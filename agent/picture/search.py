@@ -12,6 +12,7 @@ from agent.picture.told import Told
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.nvme_subsystem import SubsystemDetail
 from apply.config.lun_names import nearest
+from apply.config.wwid_digits import WwidDigits
 from apply.options.wwid_notations import PARTITION, clean, meaning
 from store.document import WWID_PREFIX, Document
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
@@ -94,7 +95,8 @@ def search(text: str, document: Document, former: Mapping[str, Collection[str]],
                 found.nodes.append(node)
     if not hits:
         known = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
-        if near := next((wwid for wwid in sought.misread if wwid in wwids), None) or nearest(sought.word, known):
+        misread = next((wwid for wwid in sought.misread if wwid in wwids), None)
+        if near := misread or WwidDigits(wwids).contained_in(sought.word) or nearest(sought.word, known):
             hit(known[near], "near", near)
     return sorted(hits.values(), key=lambda each: (each.text.lower() != sought.word, each.alias or each.text, each.wwid))
 

@@ -8,6 +8,7 @@ node calls another LUN so.
 from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cached_property
 
+from apply.config.wwid_digits import WwidDigits
 from apply.options.problems import shown
 from apply.options.wwid import check_wwid, read_wwid
 from apply.options.wwid_notations import PARTITION, clean, meaning, odd_length
@@ -87,7 +88,7 @@ class LunNames:
         try:
             return check_wwid(text) if odd_length(text) else read_wwid(text)
         except UsageError as fault:
-            near = nearest(_words(text)[-1], self.seen)
+            near = self._contained_in(text) or nearest(_words(text)[-1], self.seen)
             raise UsageError(fault.message, code=fault.code, hint=f"did you mean {near}?" if near else fault.hint) from None
 
     def key_in_document(self, key: str) -> str:
@@ -119,13 +120,17 @@ class LunNames:
         elsewhere = [f"on {node} that is {names[word]}" for node, names in sorted(self._hosts.items()) if word in names]
         if elsewhere:
             return listed(elsewhere, 4)
-        near = nearest(word, [*self._named, *self._stored, *self.seen])
+        near = self._contained_in(text) or nearest(word, [*self._named, *self._stored, *self.seen])
         if near is not None:
             wwid = self._aliases.get(near)
             return f"did you mean {near}{f' ({wwid})' if wwid else ''}?"
         if told.fault:
             return told.fault + (f": did you mean {' or '.join(told.instead)}?" if told.instead else "")
         return "see `pathmesh lun ls` and `pathmesh lun scan`"
+
+    def _contained_in(self, text: str) -> str | None:
+        """Return the known LUN whose digits the text contains. A visible LUN comes first, because a stored WWID may be mistyped too."""
+        return WwidDigits(self.seen).contained_in(text) or WwidDigits(self._stored).contained_in(text)
 
     def _by_notation(self, text: str, words: Iterable[str]) -> str | None:
         """The one known LUN that a text may mean; a section goes before what is only seen."""

@@ -25,6 +25,7 @@ _NOT_IN_ALIAS = re.compile(r"[^A-Za-z0-9_.:+@=-]")
 _ALIAS_OF_DEVICE = re.compile(r"dm-\d+|sd[a-z]+|nvme\d+.*|\d+:\d+")
 _NAA = re.compile(r"(?:wwn-0x|naa\.|0x)([0-9a-fA-F]{16}|[0-9a-fA-F]{32})|([56][0-9a-fA-F]{15}|[56][0-9a-fA-F]{31})")
 _HEX_WWID = re.compile(r"[23][0-9a-fA-F]{16,}")
+_EMBEDDED = re.compile(r"(?<![0-9a-f])(?:36[0-9a-f]{31}|35[0-9a-f]{15})(?![0-9a-f])")
 _UNSAFE_IN_DM_NAMES = re.compile(r"[^A-Za-z0-9#+.:=@_-]")
 
 
@@ -51,6 +52,8 @@ def check_wwid(text: str) -> str:
 
 
 def _bad_wwid(text: str, why: str, instead: tuple[str, ...]) -> UsageError:
+    if not instead and (inside := _EMBEDDED.search(text.lower())) is not None and inside[0] != text:
+        instead = (inside[0],)
     hint = (
         f"did you mean {' or '.join(instead)}?"
         if instead

@@ -10,6 +10,7 @@ from apply.config.importing.multipath_conf import Imported, Settle, Settled, set
 from apply.config.model import build
 from apply.config.shared_models import Build
 from apply.config.sightings import Hosts
+from apply.config.wwid_digits import WwidDigits
 from apply.options.option import Scope
 from apply.options.problems import shown
 from apply.options.written import option_value
@@ -29,7 +30,7 @@ def read_bindings(text: str) -> Settle:
     rows = list(_named(text, found))
 
     def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        work = Imported(notes=list(found.notes))
+        work, digits = Imported(notes=list(found.notes)), WwidDigits(hosts.seen() or ())
         for name, wwid, at in rows:
             key = WWID_PREFIX + wwid
             command = f"lun set {wwid} alias=" if key in document else f"lun add {wwid} --alias "
@@ -45,7 +46,7 @@ def read_bindings(text: str) -> Settle:
                 work.sections.setdefault(key, {})["alias"] = name
                 work.places[key, "alias"] = at
             else:
-                work.note("import-unseen", key, at, f"no node sees the LUN {wwid} (not taken)", f"pathmesh {command}{name}", Severity.INFO)
+                _unseen(work, wwid, at, f"pathmesh {command}{name}", digits)
         return settle(work, document, hosts, models)
 
     return taken
@@ -62,7 +63,7 @@ def read_wwids(text: str) -> Settle:
             rows.append((wwid, at))
 
     def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        work = Imported(notes=list(found.notes))
+        work, digits = Imported(notes=list(found.notes)), WwidDigits(hosts.seen() or ())
         for wwid, at in rows:
             key = WWID_PREFIX + wwid
             if key in document:
@@ -71,10 +72,17 @@ def read_wwids(text: str) -> Settle:
                 work.sections[key] = {}
                 work.places[key, ""] = at
             else:
-                work.note("import-unseen", key, at, f"no node sees the LUN {wwid} (not taken)", f"pathmesh lun add {wwid}", Severity.INFO)
+                _unseen(work, wwid, at, f"pathmesh lun add {wwid}", digits)
         return settle(work, document, hosts, models)
 
     return taken
+
+
+def _unseen(work: Imported, wwid: str, at: Statement, command: str, digits: WwidDigits) -> None:
+    """Add the note for a LUN that no node sees. `command` adds the LUN anyway."""
+    meant = digits.contained_in(wwid)
+    hint = f"did you mean {meant}?" if meant else command
+    work.note("import-unseen", WWID_PREFIX + wwid, at, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
 
 
 def _is_there(key: str, document: Document, hosts: Hosts) -> bool:
