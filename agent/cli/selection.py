@@ -54,9 +54,19 @@ class Selection(NamedTuple):
         return {
             **document,
             "luns": [self.on_node(lun) for lun in document["luns"] if self.has_lun(lun)],
+            **({"subsystems": self.of_subsystems(document)} if "subsystems" in document else {}),
             "nodes": [node for node in document["nodes"] if self.has_node(node)],
             "findings": [found for found in findings if self.node is None or not found.get("nodes") or self.node in found["nodes"]],
         }
+
+    def of_subsystems(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Return the selected NVMe subsystems of a status, each with its selected namespaces."""
+        selected = []
+        for subsystem in document.get("subsystems") or ():
+            namespaces = [self.on_node(each) for each in subsystem["namespaces"] if self.has_lun(each)]
+            if namespaces or self.has_lun(subsystem):
+                selected.append({**self.on_node(subsystem), "namespaces": namespaces})
+        return selected
 
     def on_node(self, row: Mapping[str, Any]) -> dict[str, Any]:
         """A LUN, or a row of the matrix, without the cells of other nodes."""

@@ -24,6 +24,7 @@ from agent.cli.output import (
 from agent.cli.problem_kinds import by_kind
 from agent.cli.rank import cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.cli.selection import EVERYTHING, Selection, is_well
+from agent.cli.subsystem_screen import status_lines, status_records
 from agent.judgement.rank import LAST_PATH
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
@@ -71,6 +72,7 @@ def screen(console: Console, selection: Selection, whole: Mapping[str, Any], roo
         yield more_nodes(len(hidden), sum(not is_well(node) for node in hidden))
     yield ""
     yield from _luns(console, document, selection)
+    yield from status_lines(console, document.get("subsystems") or ())
     yield from _conflicts(console, document)
     yield from _problems(console, document)
 
@@ -313,6 +315,7 @@ def _records(document: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]
     for lun in document.get("luns") or ():
         bad = sorted(f"{name}={cell.get('state')}" for name, cell in (lun.get("nodes") or {}).items() if cell.get("state") != "healthy")
         yield "lun", str(lun.get("wwid")), str(lun.get("state")), ",".join(bad)
+    yield from status_records(document.get("subsystems") or ())
     if config.get("conflicts"):
         yield "conflicts", "config", "open", str(config["conflicts"])
     for problem in config.get("problems") or ():

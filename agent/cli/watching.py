@@ -64,17 +64,24 @@ def show_list(
     rows: Callable[[Seen], Sequence[Sequence[Cell]]],
     *,
     empty: str,
+    below: Callable[[Seen], Sequence[str]] = lambda _: (),
 ) -> None:
-    """Show what `look` finds as JSON, or its `rows` as a table; with an `interval` until Ctrl-C. `empty` is said of no rows."""
+    """Show what `look` finds as JSON, or its `rows` as a table; with an `interval` until Ctrl-C. `empty` is said of no rows.
+
+    `below` returns the lines of a second table, which is left out of TSV output.
+    """
 
     def show(seen: Seen) -> None:
         if console.output == "json":
             console.json(seen)
+        elif console.output == "table" and below(seen):
+            console.lines(frame(seen, 0))
         else:
             console.table(header, rows(seen), empty=empty)
 
     def frame(seen: Seen, _: int) -> list[str]:
-        return aligned(header, found, color=console.colors) if (found := rows(seen)) else [empty]
+        first, second = aligned(header, found, color=console.colors) if (found := rows(seen)) else [], below(seen)
+        return [*first, *([""] if first and second else []), *second] or [empty]
 
     if interval is None:
         show(look())

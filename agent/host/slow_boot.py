@@ -6,6 +6,7 @@ import msgspec
 
 from agent.judgement.redundancy import WITH_PATHS
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     BELOW_EXPECTED,
@@ -14,13 +15,14 @@ from store.codes.maps import (
     FEWER_THAN_PEERS,
     HOST_STARTING,
     IO_HANGS,
+    NAMESPACE_LOST,
     NO_OPTIMIZED,
     NO_PATHS,
     PATH_LOST,
     SINGLE_PATH,
 )
 from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
-from store.health.cells import Cell
+from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import CellState
 
 _FEWER_PATHS = frozenset(
@@ -30,6 +32,7 @@ _FEWER_PATHS = frozenset(
         BELOW_MIN_PATHS,
         CONTROLLER_LOST,
         FEWER_THAN_PEERS,
+        NAMESPACE_LOST,
         NO_OPTIMIZED,
         NO_PATHS,
         PATH_LOST,
@@ -74,6 +77,8 @@ class SlowBoot:
             return False
         detail = cell.read(MapDetail)
         present = frozenset(path.id for path in detail.path_list)
+        if cell.kind == NVME_SUBSYSTEM:
+            present |= {namespace.wwid for namespace in cell.read(SubsystemDetail).namespaces or ()}
         seen = present | (before or frozenset())
         if present or before is not None:
             self._there[cell.key] = seen

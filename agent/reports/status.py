@@ -13,13 +13,14 @@ from agent.node import Node
 from agent.picture.cell_view import cell_json, iso
 from agent.picture.shared_answer import joined
 from agent.reports.judged import judgement
+from agent.reports.subsystems import subsystem_json
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path
 from gossip.runner import boottime_ms
 from store.codes.entry import Severity
 from store.codes.table import matters
-from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, CellView
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
 from store.health.matrix import Reporter, Row, count_states
 
 SCHEMA = 1
@@ -92,6 +93,7 @@ def _document(node: Node, luns: list[Any]) -> dict[str, Any]:
         "findings": [each.json() for each in judged.findings],
         "counts": count_states(rows.values()),
         "luns": luns,
+        "subsystems": [subsystem_json(picture, row) for row in picture.rows(NVME_SUBSYSTEM).values()],
         "nodes": [node_json(node, name) for name in picture.node_names()],
     }
 

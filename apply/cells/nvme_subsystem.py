@@ -27,10 +27,19 @@ class ListedNamespace(Detail, frozen=True):
     size_bytes: int | None = None
     state: str = ""
     paths: Mapping[str, str] = {}
+    missing_paths: Sequence[str] | UnsetType = UNSET
+    """The live controllers that used to present this namespace and no longer do."""
+
+
+class LostNamespace(Detail, frozen=True):
+    """A namespace that the node had and no longer has. `nsid` is the number that it had last."""
+
+    nsid: int = 0
+    wwid: str = ""
 
 
 class SubsystemDetail(Detail, frozen=True):
-    """A subsystem. Of one that is not there no namespaces are told."""
+    """A subsystem. If it is gone, it has no `namespaces`, only `lost_namespaces`. The lists are cut, the counts are not."""
 
     alias: str | None = None
     vendor: str = ""
@@ -47,6 +56,8 @@ class SubsystemDetail(Detail, frozen=True):
     namespace_count: int | UnsetType = UNSET
     baseline: Sequence[str] = []
     acked: ToldAcceptance | None = None
+    lost_namespaces: Sequence[LostNamespace] | UnsetType = UNSET
+    lost_namespace_count: int | UnsetType = UNSET
 
 
 class SubsystemMeasures(Detail, frozen=True):

@@ -16,12 +16,14 @@ from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model
 from apply.health.classify import PathMemory
-from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, forget, observe, rest, to_keep
+from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, to_keep
 from apply.health.holddown import Shown, as_shown, show
 from apply.health.maps.derive import Derived, Memory, derive
 from apply.health.maps.outside import OutsidePaths
 from apply.health.maps.view import HostView
-from apply.health.nvme import NvmeKey, Subsystem, connections, is_subsystem, live, observe_nvme
+from apply.health.nvme import NvmeKey, Subsystem, nvme_baselines, observe_nvme
+from apply.health.nvme_learning import learn_nvme
+from apply.health.nvme_namespaces import ACCEPTANCE_PREFIX
 from apply.health.outcome import ApplyOutcome, ages, apply_cell
 from apply.health.questions import Answers, Questions
 from apply.health.visible import MOST, PER_CELL, more_cells, visible_luns
@@ -171,7 +173,7 @@ class HealthCollector:
         )
         view, derived, fault = await self._derived(view, context.acceptances)
         self._memory = derived.memory
-        nvme = await self._observe_nvme(view, learning=context.learning and not fault)
+        nvme = await self._observe_nvme(view, context.acceptances, learning=context.learning and not fault)
         cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, fault)]
         return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
 
@@ -218,21 +220,14 @@ class HealthCollector:
         view = self._looked_at(view)
         return view, derive(view, self._memory, baselines)
 
-    async def _observe_nvme(self, view: HostView, *, learning: bool) -> list[Cell]:
+    async def _observe_nvme(self, view: HostView, acceptances: Mapping[str, Acceptance], *, learning: bool) -> list[Cell]:
         """The cells of the native NVMe subsystems. Their controllers are learned as a LUN's paths are."""
         if self._baselines is None:
             return []  # they could not be read: nothing may be written in their place, and nothing be called healthy
         before = self._baselines
-        if not self._subsystems and not any(map(is_subsystem, beyond(before, view.model.enabled))):
+        if not self._subsystems and not nvme_baselines(beyond(before, view.model.enabled)):
             return []
-        after, settings = dict(before), view.model.settings
-        for subsystem in self._subsystems:
-            known = before.get(subsystem.nqn, Baseline())
-            if learning:
-                learned = observe(known, live(subsystem), view.wall, settings.learn_window_seconds)
-                after[subsystem.nqn] = forget(learned, connections(subsystem), view.wall, settings.forget_after_days)
-            else:
-                after[subsystem.nqn] = rest(known)
+        after = learn_nvme(before, self._subsystems, acceptances, view.model.settings, view.wall, learning=learning)
         with contextlib.suppress(PathmeshError):  # tried again with the next poll; until then it is not in force
             await self._remember(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
@@ -335,13 +330,14 @@ def _of_today(baselines: Mapping[str, Baseline], view: HostView, acceptances: Co
     configured = view.model.enabled
     if configured.issuperset(baselines) and not any(map(attrgetter("off"), baselines.values())):
         return dict(baselines)
-    return ended(baselines, configured.union(filter(is_subsystem, baselines)), acceptances, view.wall)
+    return ended(baselines, configured.union(nvme_baselines(baselines)), acceptances, view.wall)
 
 
 def _accepted(baselines: Mapping[str, Baseline], acceptances: Mapping[str, Acceptance], now: float) -> dict[str, Baseline]:
     result = dict(baselines)
     for wwid, acceptance in acceptances.items():
-        result[wwid] = accept(result.get(wwid, Baseline()), acceptance, now)
+        if not wwid.startswith(ACCEPTANCE_PREFIX):  # `learn_nvme` applies those of namespaces.
+            result[wwid] = accept(result.get(wwid, Baseline()), acceptance, now)
     return result
 
 

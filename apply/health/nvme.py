@@ -2,19 +2,21 @@
 
 A controller that is live serves what is optimized on it (active) and can serve what is not (standby). A namespace that a controller cannot
 reach for now (inaccessible, persistent loss) has one path less, which is the array's doing and no fault of the cable. A controller that
-connects or resets keeps its former class for a while, as a path that is being checked does.
+connects or resets keeps its former class for a while, as a path that is being checked does, but only while other controllers carry the
+I/O. The kernel keeps the last ANA state of such a controller, so that state is ignored.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 import msgspec
 
 from apply.cells.multipath_map import PathCounts
-from apply.cells.nvme_subsystem import ListedController, ListedNamespace, SubsystemDetail, SubsystemMeasures
+from apply.cells.nvme_subsystem import ListedController, ListedNamespace, LostNamespace, SubsystemDetail, SubsystemMeasures
 from apply.health.classify import SERVING, MapState, PathClass, PathExpectation, PathMemory, Redundancy, Verdict, map_verdict, settle
 from apply.health.expected import Baseline
 from apply.health.identity import single_failure_domain
+from apply.health.nvme_namespaces import BASELINE_PREFIX, Losses, Present, losses
 from apply.host.path_identity import counted
 from apply.multipathd.topology import clean
 from store.codes.entry import MaybeCode
@@ -22,6 +24,8 @@ from store.codes.maps import (
     ALL_PATHS_FAILED,
     ANA_INACCESSIBLE,
     CONTROLLER_LOST,
+    IO_HANGS,
+    NAMESPACE_LOST,
     PATH_LOST,
     PATH_SUSPECT,
     PATHS_NOT_LEARNED,
@@ -97,22 +101,51 @@ def path_class(controller: str, ana: str) -> tuple[PathClass, MaybeCode]:
 def observe_nvme(
     subsystems: Iterable[Subsystem], baselines: Mapping[str, Baseline], before: Mapping[NvmeKey, PathMemory], now: float, wall: float
 ) -> NvmeObserved:
-    """Judge every subsystem. `now` is in monotonic seconds, `wall` in unix seconds; `baselines` are the controllers learned, by NQN.
+    """Judge every subsystem. `now` is in monotonic seconds, `wall` in unix seconds; `baselines` are the controllers learned, by NQN,
+    and the namespaces learned (see `apply.health.nvme_namespaces`).
 
     A subsystem of which controllers are known and that is not there at all has failed: that is how one looks whose every connection the
     kernel has given up.
     """
     memory: dict[NvmeKey, PathMemory] = {}
-    cells = {each.nqn: _judged(each, baselines.get(each.nqn, Baseline()), before, memory, now, wall) for each in subsystems}
-    for nqn, baseline in baselines.items():
-        if nqn not in cells and is_subsystem(nqn) and baseline.identities:
-            cells[nqn] = _gone(nqn, baseline, wall)
-    return NvmeObserved([cells[nqn] for nqn in sorted(cells)], memory)
+    present = {each.nqn: each for each in subsystems}
+    cells = []
+    for nqn in sorted(present.keys() | known_subsystems(baselines)):
+        controllers, namespaces = baselines.get(nqn, Baseline()), baselines.get(BASELINE_PREFIX + nqn, Baseline())
+        if (subsystem := present.get(nqn)) is not None:
+            lost = losses(namespaces, present_namespaces(subsystem), live(subsystem))
+            cell = _judged(subsystem, controllers, lost, before, memory, now, wall)
+        else:
+            lost = losses(namespaces, {}, ())
+            if not controllers.identities and not lost.namespaces:
+                continue
+            cell = _gone(nqn, controllers, wall)
+        cells.append(_with_lost_namespaces(cell, lost.namespaces))
+    return NvmeObserved(cells, memory)
 
 
-def is_subsystem(name: str) -> bool:
-    """Whether what was learned belongs to a subsystem, and not to a LUN."""
-    return name.startswith("nqn.")
+def known_subsystems(names: Iterable[str]) -> set[str]:
+    """Return the NQNs among the names of baselines. A Linux target allows any name, so the prefix `nqn.` alone does not find all."""
+    return {name.removeprefix(BASELINE_PREFIX) for name in names if name.startswith(("nqn.", BASELINE_PREFIX))}
+
+
+def nvme_baselines(names: Iterable[str]) -> set[str]:
+    """Return the names of the baselines that belong to subsystems, and not to LUNs."""
+    return {name for nqn in known_subsystems(names) for name in (nqn, BASELINE_PREFIX + nqn)}
+
+
+def present_namespaces(subsystem: Subsystem) -> dict[str, Present]:
+    """Return the namespaces by WWID. The WWID of a namespace that the kernel is just removing cannot be read, so it is left out."""
+    ids = _identities(subsystem.controllers)
+    return {
+        _wwid(each): Present(each.nsid, frozenset(ids[name] for name in each.ana if name in ids))
+        for each in subsystem.namespaces
+        if _wwid(each)
+    }
+
+
+def _wwid(namespace: Namespace) -> str:
+    return clean(namespace.wwid).replace(" ", "_")
 
 
 def live(subsystem: Subsystem) -> frozenset[str]:
@@ -133,57 +166,91 @@ def _gone(nqn: str, baseline: Baseline, wall: float) -> Cell:
     return Cell(NVME_SUBSYSTEM, nqn, "failed", (CONTROLLER_LOST, ALL_PATHS_FAILED), detail.told(), {}, wall)
 
 
+def _with_lost_namespaces(cell: Cell, lost: Mapping[str, int]) -> Cell:
+    """Mark the subsystem as failed if a namespace is lost, because all I/O to that namespace fails."""
+    if not lost:
+        return cell
+    listed = [LostNamespace(lost[wwid], wwid).told() for wwid in sorted(lost, key=lambda wwid: (lost[wwid], wwid))[:MOST_NAMESPACES]]
+    detail = {**cell.detail, "lost_namespaces": listed, "lost_namespace_count": len(lost)}
+    return msgspec.structs.replace(cell, state=MapState.FAILED.value, reasons=(*cell.reasons, NAMESPACE_LOST), detail=detail)
+
+
+def _carries_io(controller: Controller, ana: str) -> bool:
+    return path_class(controller.state, ana)[0] in (PathClass.ACTIVE, PathClass.STANDBY)
+
+
+def _paths(subsystem: Subsystem, namespace: Namespace) -> list[tuple[Controller, str]]:
+    return [(each, namespace.ana[each.name]) for each in subsystem.controllers if each.name in namespace.ana]
+
+
+def _awaited(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
+    """Return the names of the reconnecting controllers that I/O has to wait for, because no other path can carry it.
+
+    A subsystem that is connecting for the first time has no block devices yet, so nothing waits for it.
+    """
+    groups = [_paths(subsystem, namespace) for namespace in subsystem.namespaces]
+    if groups or was_connected:
+        groups.append([(each, "") for each in subsystem.controllers])
+    stalled = (paths for paths in groups if not any(_carries_io(*path) for path in paths))
+    return {controller.name for paths in stalled for controller, _ in paths if controller.state in _TRANSIENT}
+
+
 def _judged(
     subsystem: Subsystem,
     baseline: Baseline,
+    lost: Losses,
     before: Mapping[NvmeKey, PathMemory],
     memory: dict[NvmeKey, PathMemory],
     now: float,
     wall: float,
 ) -> Cell:
     ids = _identities(subsystem.controllers)
+    remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
+    awaited = _awaited(subsystem, was_connected=any(each is not None and each.known is not None for each in remembered))
 
-    def settled(name: str, state: str, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
-        raw, reason = path_class(state, ana)
-        key = (subsystem.nqn, ids[name], nsid)
+    def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
+        raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else path_class(controller.state, ana)
+        key = (subsystem.nqn, ids[controller.name], nsid)
         cls, memory[key] = settle(raw, before.get(key), now)
-        return cls, CONTROLLER_LOST if cls is PathClass.SUSPECT and not reason else reason
+        if not reason and cls in (PathClass.SUSPECT, PathClass.FAILED):
+            return cls, ANA_INACCESSIBLE if controller.state == "live" else CONTROLLER_LOST
+        return cls, reason
 
     known = frozenset(baseline.identities)
     source = baseline.source if known else "none"
     expected = PathExpectation(len(known) or None, source, known, explicit=source == "accepted", min_paths=1)
-    of_controllers = {each.name: settled(each.name, each.state, "", 0) for each in subsystem.controllers}
+    of_controllers = {each.name: settled(each, "", 0) for each in subsystem.controllers}
     verdicts = [_verdict(of_controllers.values(), ids.values(), expected)]
+    io_waits = bool(awaited)
     namespaces = []
     for namespace in subsystem.namespaces:
-        found = {
-            each.name: settled(each.name, each.state, namespace.ana[each.name], namespace.nsid)
-            for each in subsystem.controllers
-            if each.name in namespace.ana
-        }
-        verdict = _verdict(found.values(), (), PathExpectation(None, "none", min_paths=1))
+        paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
+        found = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
+        verdict = _verdict([*found, *[(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)], (), PathExpectation(None, "none", min_paths=1))
         verdicts.append(verdict)
+        # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
+        io_waits |= verdict.state is MapState.FAILED and any(controller.state == "live" for controller, _ in paths)
+        states = {ids[controller.name]: clean(ana) or "none" for controller, ana in paths}
         namespaces.append(
-            ListedNamespace(
-                namespace.nsid,
-                clean(namespace.wwid),
-                namespace.size_bytes,
-                verdict.state.value,
-                {ids[name]: clean(namespace.ana[name]) or "none" for name in found},
-            )
+            ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, verdict.state.value, states, missing or msgspec.UNSET)
         )
     worst = max(verdicts, key=lambda verdict: _SEVERITY.index(verdict.state))
     why = [reason for verdict in verdicts for reason in verdict.reasons]
     reasons = tuple(dict.fromkeys(CONTROLLER_LOST if reason == PATH_LOST else reason for reason in why))
-    if not reasons and not known and baseline.candidates:
+    if not reasons and not known and baseline.candidates and not lost.namespaces:
         reasons = (PATHS_NOT_LEARNED,)
     classes = {name: cls for name, (cls, _) in of_controllers.items()}
-    detail = msgspec.structs.replace(
-        _detail(subsystem, ids, classes, expected, verdicts[0], baseline),
-        namespaces=namespaces[:MOST_NAMESPACES],
-        namespace_count=len(namespaces),
-    )
+    detail = _detail(subsystem, ids, classes, expected, verdicts[0], baseline)
+    detail = msgspec.structs.replace(detail, namespaces=_worst_namespaces(namespaces), namespace_count=len(namespaces))
+    if io_waits:
+        detail = msgspec.structs.replace(detail, queueing="on", flags=[IO_HANGS, *detail.flags])
     return Cell(NVME_SUBSYSTEM, subsystem.nqn, worst.state.value, reasons, detail.told(), _measures(subsystem, ids).told(), wall)
+
+
+def _worst_namespaces(namespaces: Collection[ListedNamespace]) -> list[ListedNamespace]:
+    """Return as many namespaces as a cell lists, ordered by NSID. Those with problems take precedence."""
+    worst_first = sorted(namespaces, key=lambda each: (-_SEVERITY.index(MapState(each.state)), each.nsid))
+    return sorted(worst_first[:MOST_NAMESPACES], key=lambda each: each.nsid)
 
 
 def _verdict(found: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation) -> Verdict:

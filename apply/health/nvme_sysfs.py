@@ -43,7 +43,9 @@ class NvmeSysfs:
         controllers = {each.name: self._controller(each) for each in _children(path, _CONTROLLER)}
         if not controllers or (len(controllers) == 1 and {each.transport for each in controllers.values()} == {"pcie"}):
             return None  # a disk of this host alone
-        heads = tuple(self._namespace(path, head, controllers) for head in _children(path, _HEAD))
+        heads = [self._namespace(path, head, controllers) for head in _children(path, _HEAD)]
+        # A namespace that cannot have several paths has no head: its block device belongs to the controller.
+        heads += [_read_namespace(device, {name: ""}) for name in controllers for device in _children(path / name, _HEAD)]
         return Subsystem(
             nqn,
             _read(path / "model"),
@@ -68,11 +70,13 @@ class NvmeSysfs:
                 found = _PATH.fullmatch(each.name)
                 if found is not None and found[2] == instance:
                     states[controller] = _read(each / "ana_state")
-        size = _read(head / "size")
-        nsid = _read(head / "nsid")
-        return Namespace(
-            int(nsid) if nsid.isdigit() else int(instance), _read(head / "wwid"), int(size) * 512 if size.isdigit() else None, states
-        )
+        return _read_namespace(head, states)
+
+
+def _read_namespace(device: Path, states: dict[str, str]) -> Namespace:
+    size, nsid = _read(device / "size"), _read(device / "nsid")
+    number = int(nsid if nsid.isdigit() else device.name.rpartition("n")[2])
+    return Namespace(number, _read(device / "wwid"), int(size) * 512 if size.isdigit() else None, states)
 
 
 def _children(directory: Path, pattern: re.Pattern[str]) -> Iterator[Path]:

@@ -81,6 +81,10 @@ _FINDINGS = """
 or NQNs that it is about) and `nodes` (where it is so). [Situations](situations.md) has examples. `cluster_state` follows from the same.
 `/v1/doctor` can also contain `recommendations`, which have the same fields and require no action.
 
+`subsystems` in `GET /v1/status` lists the [native NVMe](nvme.md) subsystems, each with `nqn`, `state`, `nodes` and `namespaces`.
+`GET /v1/luns/{wwid}` returns one of them if you give its NQN or the WWID of a namespace. The answer of `POST /v1/luns/{wwid}/accept` lists
+accepted namespaces under `namespaces`. A request for a subsystem that contains `shown` accepts only controllers.
+
 Of a node that is not heard now `daemon` and `apply.state` are `unknown`; `last` has what both were.
 """
 

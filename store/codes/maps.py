@@ -183,8 +183,16 @@ CONTROLLER_LOST = MAPS.code(
     WARNING,
     "native NVMe: a connection is lost",
     "natives NVMe: eine Verbindung ist verloren",
-    "look at the network, then `nvme connect-all`; `ctrl_loss_tmo -1` keeps the kernel trying."
-    " If the connection was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
+    "If the connection was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+)
+NAMESPACE_LOST = MAPS.code(
+    "namespace-lost",
+    ERROR,
+    "native NVMe: a namespace is gone, and all I/O to it fails",
+    "natives NVMe: ein Namespace ist verschwunden, und alles I/O darauf schlägt fehl",
+    "Check on the array that the namespace exists and is attached to this host. "
+    "If it was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
 )
 ANA_INACCESSIBLE = MAPS.code(
     "ana-inaccessible",

@@ -10,7 +10,8 @@ from starlette.responses import Response
 
 from agent.api.requests import body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation
-from agent.edits.accept import accept, no_more
+from agent.edits.accept import AcceptedPaths, accept, no_more
+from agent.edits.accept_namespaces import accept_namespaces, namespace_losses
 from agent.edits.adapters import accept_adapter
 from agent.host.ports import host_ports
 from agent.judgement.wording import in_brief
@@ -18,6 +19,7 @@ from agent.node import Node
 from agent.picture.cell_view import cell_json, map_json
 from agent.picture.lun_names import lun_names
 from agent.reports.status import lun_json
+from agent.reports.subsystems import find_namespace, subsystem_json
 from apply.health.visible import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import ShownCell
@@ -56,14 +58,21 @@ async def get_scan(node: Node, _: Request) -> Response:
     return json_response({"luns": [luns[wwid] | ({} if wwid in shared else {"local": True}) for wwid in sorted(luns)]})
 
 
-def _wwid(node: Node, request: Request, *, writing: bool = False) -> str:
-    """The LUN that the path names, however it does; a native NVMe subsystem is named by its NQN."""
+def _named(node: Node, request: Request, *, writing: bool = False) -> tuple[str, str]:
+    """Return the WWID of the LUN or the NQN of the NVMe subsystem that the path names, and the WWID of a namespace if it names one."""
     text: str = request.path_params["wwid"]
-    return text if text in node.picture.rows(NVME_SUBSYSTEM) else lun_names(node.picture).existing(text, writing=writing)
+    if text in node.picture.rows(NVME_SUBSYSTEM):
+        return text, ""
+    if text not in node.picture.rows(MULTIPATH_MAP) and (found := find_namespace(node.picture, text)):
+        return found
+    return lun_names(node.picture).existing(text, writing=writing), ""
 
 
 async def get_lun(node: Node, request: Request) -> Response:
-    wwid = _wwid(node, request)
+    wwid, _ = _named(node, request)
+    if (subsystem := node.picture.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
+        problems = [found.json() for found in in_brief(subsystem.findings, str)]
+        return json_response({"wwid": wwid, **subsystem_json(node.picture, subsystem), "findings": problems})
     row = node.picture.rows(MULTIPATH_MAP).get(wwid)
     if row is None:
         raise lun_names(node.picture).missing(request.path_params["wwid"])
@@ -73,7 +82,7 @@ async def get_lun(node: Node, request: Request) -> Response:
 
 async def get_lun_paths(node: Node, request: Request) -> Response:
     """A LUN's paths as each node told them last. A cell that is not known now still shows what was known last, and says so."""
-    wwid = _wwid(node, request)
+    wwid, _ = _named(node, request)
     kind = NVME_SUBSYSTEM if wwid in node.picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     row = node.picture.rows(kind).get(wwid)
     if row is None:
@@ -89,19 +98,23 @@ async def get_lun_paths(node: Node, request: Request) -> Response:
 
 async def post_accept(node: Node, request: Request) -> Response:
     body = await body_as(request, AcceptBody)
-    wwid = _wwid(node, request, writing=True)
-    accepted = await accept(
-        node.picture,
-        node.writer,
-        wwid,
-        body.nodes,
-        by=node.birth.name,
-        reason=body.reason,
-        expires_seconds=body.expires_seconds,
-        dry_run=flag(request, "dry_run"),
-        shown=body.shown,
-    )
-    dot = accepted.edit
+    wwid, namespace = _named(node, request, writing=True)
+    terms: dict[str, Any] = {
+        "by": node.birth.name,
+        "reason": body.reason,
+        "expires_seconds": body.expires_seconds,
+        "dry_run": flag(request, "dry_run"),
+    }
+    # `shown` lists only paths, so a request that has it accepts no namespace that it does not name.
+    with_namespaces = namespace or (wwid in node.picture.rows(NVME_SUBSYSTEM) and body.shown is None)
+    losses = namespace_losses(node.picture, wwid, body.nodes, namespace) if with_namespaces else {}
+    if namespace:
+        accepted = AcceptedPaths({}, {}, None)
+    else:
+        accepted = await accept(node.picture, node.writer, wwid, body.nodes, shown=body.shown, **terms)
+        losses = {name: lost for name, lost in losses.items() if name in accepted.paths}
+    dot = await accept_namespaces(node.writer, wwid, losses, **terms) or accepted.edit
+    namespaces = [{"node": name, "given_up": lost.entries, "remaining": lost.unlisted} for name, lost in losses.items()]
     return json_response(
         {
             "accepted": [
@@ -111,6 +124,7 @@ async def post_accept(node: Node, request: Request) -> Response:
                 | ({"still_expected": True, "hint": no_more(wwid)} if n in accepted.still_expected else {})
                 for n, paths in accepted.paths.items()
             ],
+            **({"namespaces": namespaces} if namespaces else {}),
             "left_out": [{"node": n, "code": code} for n, code in accepted.left_out.items()],
             "edit": str(dot) if dot else None,
             "dry_run": flag(request, "dry_run"),
@@ -148,5 +162,5 @@ OPERATIONS = (
         AdapterBody,
         query=DRY,
     ),
-    Operation("GET", "/v1/luns/{wwid}", get_lun, "One LUN, by WWID, alias or any other name"),
+    Operation("GET", "/v1/luns/{wwid}", get_lun, "One LUN, by WWID, alias or any other name, or one native NVMe subsystem"),
 )

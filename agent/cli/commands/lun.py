@@ -13,6 +13,7 @@ from agent.cli.lun_screen import show_lun
 from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, size_text, text_of
 from agent.cli.rank import last_path_nodes, lun_rank
 from agent.cli.selection import LUN_STATES, Selection
+from agent.cli.subsystem_screen import list_lines, show_subsystem
 from agent.cli.watching import show_list, watch_options
 from agent.cli.writes import (
     EDITS,
@@ -53,17 +54,32 @@ def lun() -> None:
 def list_luns(console: Console, state: str | None, node: str | None, watch: bool, interval: float) -> None:
     """List the allow-listed LUNs with their health; the table has the fewest usable paths first.
 
+    Native NVMe subsystems and their namespaces follow in a second table, and under `subsystems` in JSON. TSV lists only the LUNs.
+
     \b
     Example:
       pathmesh lun ls --state degraded --node n3
     """
     selection = Selection(state, node)
     if console.output == "json" and not (selection.narrows or watch):
-        console.json(console.get(WWIDS))
+        console.json(console.get(WWIDS) | _subsystems(selection, console.get("/v1/status")))
         return
     header = ("WWID", "ALIAS", "STATE", "SIZE", "ARRAY", "EXPECTED ON", "COMMENT")
     empty = "no such LUN" if selection.narrows else "no LUN is allow-listed: see `pathmesh lun scan`, then `pathmesh lun add WWID`"
-    show_list(console, interval if watch else None, lambda: _selected(console, selection), header, _list_rows, empty=empty)
+    show_list(
+        console,
+        interval if watch else None,
+        lambda: _selected(console, selection),
+        header,
+        _list_rows,
+        empty=empty,
+        below=lambda body: list_lines(console, body.get("subsystems") or ()),
+    )
+
+
+def _subsystems(selection: Selection, status: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the member that lists the selected NVMe subsystems. It is absent in a cluster that has none."""
+    return {"subsystems": selection.of_subsystems(status)} if status.get("subsystems") else {}
 
 
 def _selected(console: Console, selection: Selection) -> dict[str, Any]:
@@ -86,7 +102,7 @@ def _selected(console: Console, selection: Selection) -> dict[str, Any]:
             luns.append({**section, "state": state, **facts})
     if ranks:
         luns.sort(key=lambda entry: ranks[entry["wwid"]])
-    return {**body, "wwids": luns}
+    return {**body, "wwids": luns, **_subsystems(selection, status)}
 
 
 def _list_state(entry: Mapping[str, Any]) -> Painted:
@@ -119,8 +135,13 @@ def show(console: Console, wwid: str) -> None:
 
     A LUN is named by its WWID in any notation (0x…, naa.…, a link in /dev/disk/by-id), by its alias, or as this node's host calls it: sdb,
     /dev/mapper/mpatha. So it is wherever a command takes a LUN.
+
+    To show a native NVMe subsystem with its controllers and namespaces, give its NQN or the WWID of one of its namespaces.
     """
     health, unseen = _found(console, f"{LUNS}/{quoted(wwid)}")
+    if health is not None and "nqn" in health:
+        show_subsystem(console, health)
+        return
     if health is not None and "wwid" not in health:
         health = None  # `scan` is the address of something else, and may be an alias all the same
     wwid = health["wwid"] if health is not None else wwid
@@ -245,7 +266,8 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
 
     Only paths that are gone are given up: one that is there and fails stays expected. Without --expires it holds for good.
     After an adapter was replaced, `pathmesh lun accept-adapter` does it for all LUNs of a node.
-    A native NVMe subsystem is named by its NQN, as `pathmesh matrix --kind nvme.subsystem` shows it; its paths are its controllers.
+    A native NVMe subsystem is named by its NQN, as `pathmesh lun ls` shows it. Its paths are its controllers, and its lost namespaces
+    are accepted with them. To accept the loss of one namespace only, give the WWID of that namespace.
     It is refused for a node whose state is not known now, and for one that sees paths and can use none of them. Without --node,
     nodes that are not known, or see no path at all, are left out: that a LUN is gone is accepted only of nodes that are named.
 
@@ -268,7 +290,13 @@ def accept(console: Console, wwids: tuple[str, ...], nodes: tuple[str, ...], exp
         [str(entry["node"]), str(len(entry["paths"])), text_of(entry["paths"]), text_of(entry.get("given_up"))]
         for entry in answer.get("accepted") or ()
     ]
-    console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="nothing to accept")
+    namespaces = answer.get("namespaces") or ()
+    console.table(("NODE", "PATHS", "EXPECTED NOW", "NO LONGER EXPECTED"), rows, empty="" if namespaces else "nothing to accept")
+    for entry in namespaces:
+        for name in entry["given_up"]:
+            console.say(f"{entry['node']}: no longer expected: namespace {name.replace(' ', ' through ', 1)}")
+        if entry["remaining"]:
+            console.say(f"{entry['node']} has lost {entry['remaining']} more namespaces. Run the command again to accept them.")
     for entry in answer.get("accepted") or ():
         if entry.get("warning"):
             console.problem({"severity": "warning", "message": f"{entry['node']}: {entry['warning']}"})

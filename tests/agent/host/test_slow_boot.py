@@ -71,3 +71,10 @@ def test_a_subsystem_whose_connections_are_not_made_yet() -> None:
     assert states(gone) == ["pending"]
     there = Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), a_map("a").detail)
     assert states(gone, there, gone) == ["pending", "healthy", "failed"]
+
+
+def test_a_namespace_is_late_only_until_it_has_been_there() -> None:
+    detail = a_map("a").detail
+    lost = Cell(NVME_SUBSYSTEM, "nqn.x", "failed", (Code("namespace-lost"),), detail | {"namespaces": []})
+    there = Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), detail | {"namespaces": [{"nsid": 1, "wwid": "eui.1"}]})
+    assert states(lost, there, lost) == ["pending", "healthy", "failed"]

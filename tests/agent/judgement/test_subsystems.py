@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST
+from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, NAMESPACE_LOST
 from store.codes.table import advice
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import RollUp
@@ -18,3 +18,15 @@ def test_who_lost_all_connections_is_told_how_to_bring_them_back(judged: Any) ->
     assert found.keys() == {CONTROLLER_LOST, ALL_PATHS_FAILED} and "nvme:a, nvme:b" in found[CONTROLLER_LOST].message
     assert {each.hint for each in found.values()} == {advice(CONTROLLER_LOST)}
     assert "nvme connect-all" in advice(CONTROLLER_LOST)
+
+
+def test_each_node_is_named_only_with_the_namespaces_that_it_lost(judged: Any) -> None:
+    def lost(*nsids: int, count: int = 0) -> Cell:
+        listed = [{"nsid": nsid, "wwid": f"eui.{nsid}"} for nsid in nsids]
+        return Cell(NVME_SUBSYSTEM, NQN, "failed", (NAMESPACE_LOST,), {"lost_namespaces": listed, "lost_namespace_count": count})
+
+    row = judged({"n1": lost(1), "n2": lost(2, 3, 4, 5, 6, count=70), "n3": lost(1)})
+    assert {each.nodes: each.message.rpartition(": ")[2] for each in row.findings} == {
+        ("n1", "n3"): "1 (eui.1)",
+        ("n2",): "2 (eui.2), 3 (eui.3), 4 (eui.4), 5 (eui.5) and 66 more",
+    }

@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from apply.health.classify import PathClass, PathMemory
 from apply.health.expected import Acceptance, Baseline, accept
@@ -208,3 +210,68 @@ def test_the_acceptance_in_force_is_told() -> None:
 def test_equal_connections_are_counted() -> None:
     twice = Subsystem(NQN, "M", "S", "1", "numa", (Controller("nvme0", ONE, "tcp", "live"), Controller("nvme1", ONE, "tcp", "live")), ())
     assert live(twice) == {ONE, f"{ONE}#2"}
+
+
+BOTH = ("optimized", "optimized")
+ANA_STATES = st.sampled_from(["optimized", "non-optimized", "inaccessible"])
+
+
+@pytest.mark.parametrize("state", ["connecting", "resetting"])
+def test_a_subsystem_without_a_live_controller_fails_at_the_next_poll(state: str) -> None:
+    _, down = judged(subsystem("live", "live", BOTH), subsystem(state, state, BOTH), learned=(ONE, TWO))
+    assert (down.state, down.reasons) == ("failed", ("controller-lost", "all-paths-failed"))
+    assert (down.detail["paths"]["usable"], down.detail["queueing"], down.detail["flags"]) == (0, "on", ["io-hangs"])
+
+
+def test_an_agent_that_starts_during_the_outage_reports_it_immediately() -> None:
+    [cell] = judged(subsystem("connecting", "connecting", BOTH), learned=(ONE, TWO))
+    assert cell.state == "failed" and "io-hangs" in cell.detail["flags"]
+
+
+def test_the_first_connection_to_a_subsystem_is_no_outage() -> None:
+    [cell] = judged(subsystem("connecting", None))
+    assert cell.state == "pending" and "io-hangs" not in cell.detail["flags"]
+
+
+def test_the_stale_ana_state_of_a_reconnecting_controller_is_ignored() -> None:
+    ana = ("optimized", "inaccessible")
+    _, down = judged(subsystem("live", "live", ana), subsystem("connecting", "live", ana), learned=(ONE, TWO))
+    assert down.state == "failed" and "io-hangs" in down.detail["flags"]
+    assert [each["class"] for each in down.detail["path_list"]] == ["failed", "active"]
+
+
+def test_a_controller_that_is_still_reconnecting_after_an_outage_stays_lost() -> None:
+    polls = [subsystem(first, second, BOTH) for first, second in (("live", "live"), ("connecting", "connecting"), ("live", "connecting"))]
+    last = judged(*polls, learned=(ONE, TWO), step=1.0)[-1]
+    assert (last.state, last.reasons, last.detail["flags"]) == ("degraded", ("controller-lost",), [])
+
+
+def test_io_waits_for_inaccessible_paths_but_not_for_dead_controllers() -> None:
+    [inaccessible] = judged(subsystem("live", "live", ("inaccessible", "inaccessible")))
+    [dead] = judged(subsystem("dead", "deleting", BOTH))
+    assert (inaccessible.detail["flags"], dead.detail["flags"]) == (["io-hangs"], [])
+
+
+@given(st.lists(st.tuples(*[st.sampled_from(["live", "connecting", "resetting", "dead"])] * 2, *[ANA_STATES] * 2), min_size=1, max_size=6))
+def test_a_namespace_without_a_working_path_always_fails_its_subsystem(polls: list[tuple[str, str, str, str]]) -> None:
+    cells = judged(*(subsystem(first, second, (a, b)) for first, second, a, b in polls), learned=(ONE, TWO), step=1.0)
+    for (first, second, a, b), cell in zip(polls, cells, strict=True):
+        works = any(state == "live" and ana != "inaccessible" for state, ana in ((first, a), (second, b)))
+        assert works or cell.state == "failed"
+        assert not works or "io-hangs" not in cell.detail["flags"]
+
+
+def test_a_failed_namespace_is_listed_however_many_there_are() -> None:
+    [cell] = judged(subsystem("live", "live", *[BOTH] * 100, ("inaccessible", "inaccessible")))
+    assert (cell.detail["namespace_count"], cell.detail["namespaces"][-1]["nsid"]) == (101, 101)
+
+
+def test_the_nsid_is_read_and_not_taken_from_the_device_name(host: Host) -> None:
+    place = host.subsystem()
+    controller = host.controller(place, 0, 0)
+    host.namespace(place, 0, 1, {0: "optimized"})
+    host.write(f"{place}/nvme0n1/nsid", "7")
+    for name, text in (("nsid", "9"), ("wwid", "eui.09"), ("size", "1")):
+        host.write(f"{controller}/nvme0n2/{name}", text)  # A private namespace has no multipath head.
+    [found] = host.sysfs.subsystems()
+    assert [(each.nsid, each.ana) for each in found.namespaces] == [(7, {"nvme0": "optimized"}), (9, {"nvme0": ""})]
