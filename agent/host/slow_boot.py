@@ -7,8 +7,10 @@ import msgspec
 from agent.judgement.redundancy import WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.nvme import ANA_LOST
 from store.codes.maps import (
     ALL_PATHS_FAILED,
+    ANA_INACCESSIBLE,
     BELOW_EXPECTED,
     BELOW_MIN_PATHS,
     CONTROLLER_LOST,
@@ -77,10 +79,14 @@ class SlowBoot:
             return False
         detail = cell.read(MapDetail)
         present = frozenset(path.id for path in detail.path_list)
+        reasons = set(cell.reasons)
         if cell.kind == NVME_SUBSYSTEM:
-            present |= {namespace.wwid for namespace in cell.read(SubsystemDetail).namespaces or ()}
+            namespaces = cell.read(SubsystemDetail).namespaces or ()
+            present |= {f"{namespace.wwid} {path}" for namespace in namespaces for path in ("", *namespace.paths)}
+            if all(ANA_LOST.isdisjoint(namespace.paths.values()) for namespace in namespaces):
+                reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
         seen = present | (before or frozenset())
         if present or before is not None:
             self._there[cell.key] = seen
-        fewer = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(cell.reasons) and IO_HANGS not in detail.flags
+        fewer = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
         return fewer and not detail.paths["failed"] and seen == present

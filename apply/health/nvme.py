@@ -36,7 +36,7 @@ from store.limits import limit
 
 MOST_NAMESPACES = limit("nvme_namespaces")
 _LIVE = {"": PathClass.ACTIVE, "optimized": PathClass.ACTIVE, "non-optimized": PathClass.STANDBY, "change": PathClass.TRANSIENT}
-_ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
+ANA_LOST = frozenset({"inaccessible", "persistent-loss"})
 _TRANSIENT = frozenset({"new", "connecting", "resetting"})
 _SEVERITY = (MapState.HEALTHY, MapState.PENDING, MapState.DEGRADED, MapState.FAILED)
 
@@ -92,7 +92,7 @@ def path_class(controller: str, ana: str) -> tuple[PathClass, MaybeCode]:
         return PathClass.TRANSIENT, ""
     if controller != "live":
         return PathClass.FAILED, CONTROLLER_LOST
-    if ana in _ANA_LOST:
+    if ana in ANA_LOST:
         return PathClass.FAILED, ANA_INACCESSIBLE
     found = _LIVE.get(ana)
     return (PathClass.SUSPECT, PATH_SUSPECT) if found is None else (found, "")

@@ -78,3 +78,13 @@ def test_a_namespace_is_late_only_until_it_has_been_there() -> None:
     lost = Cell(NVME_SUBSYSTEM, "nqn.x", "failed", (Code("namespace-lost"),), detail | {"namespaces": []})
     there = Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), detail | {"namespaces": [{"nsid": 1, "wwid": "eui.1"}]})
     assert states(lost, there, lost) == ["pending", "healthy", "failed"]
+
+
+def test_a_namespace_path_that_is_not_scanned_yet_is_late_but_an_inaccessible_one_is_not() -> None:
+    def subsystem(state: str, **paths: str) -> Cell:
+        reasons = (Code("ana-inaccessible"),) if state == "degraded" else ()
+        return Cell(NVME_SUBSYSTEM, "nqn.x", state, reasons, a_map("a", "b").detail | {"namespaces": [{"wwid": "eui.1", "paths": paths}]})
+
+    one = subsystem("degraded", a="optimized")
+    assert states(one, subsystem("healthy", a="optimized", b="optimized"), one) == ["pending", "healthy", "degraded"]
+    assert states(subsystem("degraded", a="optimized", b="inaccessible")) == ["degraded"]
