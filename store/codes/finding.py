@@ -7,7 +7,6 @@ from typing import Any, NamedTuple
 from store.codes.entry import Code, Severity
 from store.codes.hints import NODE, fill, name_host, placeholders
 from store.codes.table import TABLE
-from store.errors import listed
 
 _NAMED_HOSTS = 3
 
@@ -52,7 +51,7 @@ class Finding(NamedTuple):
             values |= {"LUN": self.ids[0], NODE: node}
         used = placeholders(self.hint) & values.keys()
         if not used:
-            return name_host(self.hint, listed(self.nodes, _NAMED_HOSTS))
+            return name_host(self.hint, ", ".join(self.nodes) if len(self.nodes) <= _NAMED_HOSTS else "each affected node")
         others = [kind for kind, many in (("LUNs", len(self.ids) > 1 and used != {NODE}), ("nodes", len(self.nodes) > 1)) if many]
         hint = fill(name_host(self.hint, node), values)
         return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint

@@ -472,7 +472,7 @@ async def test_a_short_failure_is_told_among_news_of_nothing(memory_cluster: Any
         nonlocal now
         for _ in range(round(seconds * 20)):
             now += 0.05
-            node.runner.observe([Cell(MULTIPATH_MAP, A, "failed" if begins <= now < begins + 1 else "healthy", (), {"alias": f"a{now}"})])
+            node.runner.observe([Cell(MULTIPATH_MAP, A, "failed" if begins <= now < begins + 1 else "healthy", (), {"product": f"a{now}"})])
             told.extend(watched.take(look=False))
         if now > begins + 5:
             raise EOFError
