@@ -48,7 +48,7 @@ def test_a_note_is_no_question_and_the_focus_comes_back(page: Page) -> None:
 
 
 def test_unticking_listed_is_asked_about_like_a_removal(cluster: Cluster, page: Page) -> None:
-    cluster.nodes[0].run("lun", "unset", LUN_B, "alias")  # no name is lost, so nothing is warned about
+    cluster.nodes[0].run("lun", "unset", LUN_B, "alias")
     expect(page.get_by_label(f"Name of {LUN_B}")).to_have_value("")
     listed = page.get_by_label(f"{LUN_B} is allow-listed")
     listed.uncheck()
@@ -56,6 +56,7 @@ def test_unticking_listed_is_asked_about_like_a_removal(cluster: Cluster, page: 
         expect(page.locator(place)).to_contain_text("taken off all hosts")
     save(page)
     expect(page.get_by_role("dialog")).to_contain_text("This is taken off all hosts: LUN")
+    expect(page.get_by_role("dialog")).to_contain_text("its multipath map is removed from each node")
     page.locator("dialog button.danger").click()
     saved(page)
     expect(listed).to_be_focused()
