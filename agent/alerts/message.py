@@ -70,7 +70,7 @@ def _urgency(trouble: Trouble) -> tuple[object, ...]:
 
 def _findings(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
     found = in_brief((each.finding for each in sorted(troubles, key=_urgency)), origin.name_of)
-    return [each._replace(hint=each.hint or "`pathmesh doctor` says more").json() for each in found]
+    return [each._replace(hint=each.hint or "Run `pathmesh doctor` for details").json() for each in found]
 
 
 def _luns(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:

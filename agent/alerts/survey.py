@@ -12,8 +12,9 @@ from agent.node import Node
 from agent.picture.cell_view import failed_paths
 from agent.reports.judged import judgement
 from apply.cells.multipath_map import MapDetail
-from store.codes.entry import Severity
+from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding, finding
+from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import FLAPPING, RECOVERING
 from store.codes.table import TABLE
@@ -101,14 +102,24 @@ class Survey:
         for name in set(picture.heard()).intersection(names):
             if (cell := picture.cell(name, *AGENT)) is not None:
                 codes = TABLE.keys() & cell.read(OwnFindings).codes
-                yield from (Trouble(each, of_agent=True) for each in _by_node(finding(code, nodes=[name]) for code in codes))
+                yield from (Trouble(each, of_agent=True) for each in _by_node(_of_agent(code, name) for code in codes))
 
 
 def _by_node(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Those that matter, one for each node. A failed try is no reason for another message."""
     for each in findings:
         if each.severity is not Severity.INFO and each.code != ALERT_FAILED:
-            yield from [each._replace(nodes=(name,)) for name in each.nodes] or [each]
+            yield from [_on_node(each, name) for name in each.nodes] or [each]
+
+
+def _on_node(found: Finding, node: str) -> Finding:
+    return found._replace(nodes=(node,), arguments=tuple(each for each in found.arguments if each[0] == node))
+
+
+def _of_agent(code: Code, node: str) -> Finding:
+    """Agents share only the codes of their own problems. A hint whose arguments are unknown is replaced by the general one."""
+    found = finding(code, nodes=[node])
+    return found._replace(hint="") if placeholders(found.hint) else found
 
 
 def _without_place(found: Finding) -> Finding:

@@ -3,11 +3,13 @@
 from typing import Any
 
 from agent.alerts.message import Origin, compose
+from agent.alerts.report import AGENT, OwnFindings
 from agent.alerts.schedule import Due, Occasion
 from agent.alerts.survey import Survey
 from apply.cells.multipath_map import no_paths
+from store.codes.cluster import FLOOR_BLOCKED
 from store.codes.entry import Code
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, PATH_FAILED, RECOVERING
+from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, MAP_NOT_RESIZED, PATH_FAILED, RECOVERING
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 
 
@@ -43,3 +45,12 @@ def test_an_outage_stays_as_it_was_until_its_end_is_confirmed(lone: Any) -> None
 def test_the_controllers_of_an_nvme_subsystem_count_as_paths(lone: Any) -> None:
     lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "degraded", (CONTROLLER_LOST,), {"paths": {**no_paths(), "usable": 2, "expected": 4}}))
     assert [each.paths[:2] for each in lone.run(Survey(lone.node).take()).troubles] == [(2, 4)]
+
+
+def test_the_hints_of_an_alert_have_real_arguments_and_name_the_host(lone: Any) -> None:
+    grown = Cell(MULTIPATH_MAP, "3600a", "degraded", (MAP_NOT_RESIZED,), {"alias": "vm-01", "paths": {**no_paths(), "usable": 2}})
+    lone.observe(grown, Cell(*AGENT, "healthy", detail=OwnFindings([FLOOR_BLOCKED]).told()))
+    due = Due(Occasion.PROBLEM, {}, lone.run(Survey(lone.node).take()).troubles)
+    hints = {each["code"]: each["hint"] for each in compose(due, Origin("san", "n1"), 0)["findings"]}
+    assert "`multipathd resize map vm-01`" in hints[MAP_NOT_RESIZED] and "n1" in hints[MAP_NOT_RESIZED]
+    assert hints[FLOOR_BLOCKED] == "Run `pathmesh doctor` (on n1) for details"
