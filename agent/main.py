@@ -29,6 +29,7 @@ from agent.cluster.endings import Endings
 from agent.cluster.levels import Levels
 from agent.cluster.members import Members
 from agent.cluster.rekeying import Rekeying
+from agent.cluster.restored_copy import announce, copy_refusal, original_runs
 from agent.disk.applied_clock import AppliedClock
 from agent.disk.bootstrap import advertised
 from agent.disk.guarded_log import GuardedLog
@@ -245,7 +246,12 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         writer = Writer(engine, runner, picture, host.portals.known)
         departure = Departure(engine, runner, writer, host, database, done=META in state.meta)
         endings = Endings(engine, writer)
-        rekeying = Rekeying(engine, writer, endings, birth, keys, settings.node.keys_dir)
+        rekeying = Rekeying(engine, writer, endings, birth, keys, settings.node)
+        runner.refusal = (lambda: copy_refusal(birth.name)) if state.copy else rekeying.refusal
+        if state.copy:
+            runner.withdraw()
+        if original_runs(state):
+            stack.callback(asyncio.create_task(announce(engine, keys)).cancel)
         address = OwnAddress(runner, writer, advertised(settings.gossip.listen, settings.gossip.advertise))
         members = Members(engine, writer, picture, TokenBook(records), birth)
         join_server = JoinServer(settings.gossip.join_listen, keys, members.sponsor)

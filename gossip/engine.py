@@ -57,7 +57,7 @@ from gossip.wire.messages import Declined, Delta, Digest, Early, Hello, Ping, Po
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.cluster import CLONE, CONFIG_BEHIND, RETIRED
 from store.codes.files import CLONED
-from store.codes.trust import SLOWED
+from store.codes.trust import KEY_REPLACED, SLOWED
 from store.health.matrix import Reporter
 from store.health.streams import HealthStream, OwnStream
 from store.limits import limit
@@ -178,6 +178,15 @@ class Engine:
         """Whether another actor holds this node's name."""
         found = self.replica.registry.by_name.get(self.identity.name)
         return found is not None and found.actor != self.identity.actor
+
+    @property
+    def replacement(self) -> Member | None:
+        """The registration with other keys that has replaced this node's own, as far as this node knows."""
+        return self._farewell.replacement
+
+    def replaced_knock_ms(self, name: str) -> int | None:
+        """Return when a host last tried to connect with keys that this member has replaced."""
+        return self._farewell.replaced_knock_ms.get(name)
 
     @property
     def caught_up(self) -> bool:
@@ -541,7 +550,10 @@ class Engine:
             if not self._intake.in_flight and (delta.ahead or self._intake.held):
                 self._pull.ask_soon(peer, now_ms)
             if not delta.push and self._farewell.heard(delta.edits):
-                self._state.alarm(RETIRED, f"{peer.name} tells that this node was retired from the cluster: it is read-only")
+                if self.replacement is not None:
+                    self._state.alarm(KEY_REPLACED, f"{peer.name} has shown that this node's keys were replaced: it is read-only")
+                else:
+                    self._state.alarm(RETIRED, f"{peer.name} tells that this node was retired from the cluster: it is read-only")
                 self._changed({MEMBER_PREFIX + self.identity.name}, now_ms)
             if not delta.push and self._farewell.goes_on(peer, delta.edits):
                 self._follow_members(now_ms)

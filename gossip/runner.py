@@ -114,6 +114,8 @@ class Runner:
     ) -> None:
         """`reserved` tells whether the guard file has room for this node's next edit."""
         self._reserved = reserved
+        self.refusal: Callable[[], PathmeshError | None] = lambda: None
+        """Returns the error if the node is read-only for a reason that the engine does not know, such as the state of its key files."""
         self.engine = engine
         self.recording = recording
         self.rebasing = False
@@ -173,6 +175,16 @@ class Runner:
             if not waiting.done():
                 waiting.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
+    @property
+    def withdrawn(self) -> bool:
+        """Whether `withdraw` was called."""
+        return self._withdrawn
+
+    def require_writable(self) -> None:
+        """Raise the error that `refusal` returns, if there is one."""
+        if (fault := self.refusal()) is not None:
+            raise fault
+
     def withdraw(self) -> None:
         """Take no part any more: end all connections, hear nobody and say nothing, for the rest of this process's life."""
         self._withdrawn = True
@@ -222,6 +234,7 @@ class Runner:
         """
         if self._closed:
             raise UnavailableError("the agent is stopping", code=STOPPING)
+        self.require_writable()
         refused = self.engine.refusal(*edits) if dry_run or len(edits) > 1 else None  # a single one is refused when it is made
         if refused is not None:
             raise PathmeshError(refused[1], code=refused[0])

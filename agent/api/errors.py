@@ -15,6 +15,7 @@ from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAM
 from store.codes.files import CLONED
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
 from store.codes.table import TABLE
+from store.codes.trust import KEY_REPLACED, KEY_UNSIGNED
 from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
 from store.text import InvalidText
 
@@ -23,6 +24,8 @@ log = structlog.get_logger("api")
 _OF_THE_TABLE = {
     LEFT: HTTPStatus.FORBIDDEN,
     CLONED: HTTPStatus.FORBIDDEN,
+    KEY_REPLACED: HTTPStatus.FORBIDDEN,
+    KEY_UNSIGNED: HTTPStatus.FORBIDDEN,
     CONFIG_BEHIND: HTTPStatus.FORBIDDEN,
     RETIRED: HTTPStatus.FORBIDDEN,
     NAME_TAKEN: HTTPStatus.CONFLICT,

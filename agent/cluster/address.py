@@ -39,7 +39,7 @@ class OwnAddress:
         while True:
             self._registered.clear()
             me = engine.member
-            if me is None or not me.active or me.endpoint == self._endpoint:
+            if me is None or not me.active or self._runner.withdrawn or me.endpoint == self._endpoint:
                 await self._registered.wait()
             elif (engine.reached_anew and engine.caught_up) or not engine.mesh.watched:
                 value = member_value(msgspec.structs.replace(me, endpoint=self._endpoint))

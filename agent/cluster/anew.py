@@ -11,7 +11,7 @@ from typing import NamedTuple
 from agent.disk import applied_clock, guard
 from agent.disk.birth import encode_birth
 from agent.disk.bootstrap import founding
-from agent.disk.recovery import OpenedState, open_state
+from agent.disk.recovery import COPY_MARKER, OpenedState, open_state
 from agent.host.allowed_portals import RECORD_KIND as PORTALS
 from agent.picture.config_view import ConfigView
 from agent.settings.file import Settings
@@ -77,6 +77,7 @@ async def _begin(state: OpenedState, settings: Settings) -> None:
     durable.sync_directory(directory)
     facts = {"node": encode_birth(birth), "epoch": state.epoch.to_bytes(8, "big")}
     await state.database.begin_anew(facts, log, (applied_clock.RECORD_KIND, TOKENS))
+    (directory / COPY_MARKER).unlink(missing_ok=True)  # The new cluster has no original.
     guard.write_guard(directory, guard.Guard(birth, state.epoch, len(log), len(log), (member,)))
 
 

@@ -5,7 +5,6 @@ import contextlib
 import dataclasses
 import random
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -16,7 +15,9 @@ from agent.cluster.endings import Endings
 from agent.cluster.slips import REQUEST, VOTE, read_slips, slip
 from agent.disk.birth import Birth
 from agent.disk.key_change import KeyChange, prepared, read_change, write_change
+from agent.disk.start_over import join_again
 from agent.edits.writer import Writer
+from agent.settings.file import NodeSettings
 from gossip.engine import Engine
 from gossip.mesh.liveness import Opinion
 from gossip.sync.authoring import Continuity
@@ -25,6 +26,8 @@ from gossip.wire.addresses import is_curve_key
 from gossip.wire.courier import deliver
 from gossip.wire.keys import NodeKeys, verify
 from gossip.wire.messages import Delta, Hello
+from store.codes.cluster import JOINING
+from store.codes.trust import KEY_REPLACED, KEY_UNSIGNED
 from store.errors import PathmeshError, UsageError, listed
 from store.failpoints import reach
 from store.replica import level
@@ -43,15 +46,15 @@ log = structlog.get_logger("keys")
 class Rekeying:
     """This node's keys. Once new ones are decided `renewed` is set: the agent then starts again within its process, and uses them."""
 
-    def __init__(self, engine: Engine, writer: Writer, endings: Endings, birth: Birth, keys: NodeKeys, directory: Path) -> None:
+    def __init__(self, engine: Engine, writer: Writer, endings: Endings, birth: Birth, keys: NodeKeys, node: NodeSettings) -> None:
         self.renewed = asyncio.Event()
         self._engine = engine
         self._writer = writer
         self._endings = endings
         self._birth = birth
         self._keys = keys
-        self._directory = directory
-        found = read_change(directory)
+        self._node = node
+        found = read_change(node.keys_dir)
         self._change = found if found is not None and birth.actor in (found.actor, found.former) else None
         self._moved = asyncio.Event()
         self._one_at_a_time = asyncio.Lock()
@@ -60,6 +63,28 @@ class Rekeying:
     def unsigned(self) -> bool:
         """Whether this node has given up leaked keys, and does not know that an admin has signed the new ones."""
         return self._change is not None and self._change.leaked and not self._engine.replica.knows(self._change.actor)
+
+    def refusal(self) -> PathmeshError | None:
+        """Return the error for a write, if the cluster does not accept the keys that this node uses."""
+        change, name, new = self._change, self._birth.name, self._engine.replacement
+        if new is not None and (change is None or change.actor != new.actor):
+            hint = (
+                f"If {name} runs on another host, stop the agent on this one. Otherwise restore a backup that was made after the key "
+                f"change. If you have none, run `pathmesh member retire {name}` on {self._other_admin()}. "
+                f"After that, {join_again(self._node, name)}."
+            )
+            message = f"the keys of {name} were replaced, and this host still has the old ones, so it is read-only"
+            return PathmeshError(message, code=KEY_REPLACED, hint=hint)
+        if self.unsigned:
+            message = f"the new keys of {name} wait for an admin's signature, so this node is read-only"
+            hint = f"Run `pathmesh key status` on {name}, and paste its request into `pathmesh key accept -` on {self._other_admin()}."
+            return PathmeshError(message, code=KEY_UNSIGNED, hint=hint)
+        if change is not None and change.decided and not self._engine.replica.knows(change.actor):
+            return PathmeshError("this node's database is older than its keys, so it is read-only until it has caught up", code=JOINING)
+        return None
+
+    def _other_admin(self) -> str:
+        return next((name for name in admins(self._engine) if name != self._birth.name), "another admin node")
 
     def describe(self) -> dict[str, Any]:
         """The public keys, and how far their last change is."""
@@ -97,9 +122,13 @@ class Rekeying:
 
     async def _go_on(self) -> None:
         change, replica, identity = self._change, self._engine.replica, self._engine.identity
-        if change is None or change.old_mesh is None or self.renewed.is_set() or not replica.knows(change.actor):
+        if change is None or change.old_mesh is None or self.renewed.is_set():
             return
-        if not change.decided:
+        if not replica.knows(change.actor):
+            # A backup that was made during the change has the new keys, but lacks the edit that registered them.
+            if not change.decided and (new := self._engine.replacement) is not None and new.actor == change.actor:
+                self._decide(change)
+        elif not change.decided:
             self._decide(change)
         elif not (lacking := self._lacking(change)):
             self._note(msgspec.structs.replace(change, old_mesh=None))
@@ -107,7 +136,11 @@ class Rekeying:
             hello = Hello(replica.cluster_id, change.name, change.former, codec.VERSION_MIN, codec.VERSION_MAX, identity.boot_nonce)
             way = Delta(edits=(replica.raw(replica.authors[change.actor][0].by) or b"",))
             old = dataclasses.replace(self._keys, mesh_public=change.old_mesh[0], mesh_secret=change.old_mesh[1])
-            chosen = random.sample(away, min(len(away), CALLS))
+            located = self._engine.mesh.elsewhere  # The addresses that `member find` has named.
+            chosen = [
+                msgspec.structs.replace(member, endpoint=located.get(member.curve_key, member.endpoint))
+                for member in random.sample(away, min(len(away), CALLS))
+            ]
             await deliver(old, chosen, [codec.encode(message, identity.session) for message in (hello, way)], CALL_SECONDS)
 
     def _lacking(self, change: KeyChange) -> list[Member]:
@@ -116,7 +149,7 @@ class Rekeying:
         return [m for m in engine.replica.registry.active if not any(covers(engine.clock_of(m.name) or {}, dot) for dot in dots)]
 
     def _note(self, change: KeyChange) -> None:
-        write_change(self._directory, change)
+        write_change(self._node.keys_dir, change)
         self._change = change
         self._moved.set()
 
@@ -148,6 +181,8 @@ class Rekeying:
                 self._decide(change)
 
     def _me(self) -> Member:
+        if (fault := self.refusal()) is not None:
+            raise fault
         me = self._engine.member
         if me is None or not me.active or self.renewed.is_set():
             raise PathmeshError("this node takes no part in the cluster now", code="forbidden", hint="`pathmesh doctor` says why")

@@ -11,7 +11,9 @@ from pathlib import Path
 from agent.disk.birth import Birth, encode_birth
 from agent.disk.guard import FILE_NAME as GUARD_NAME
 from agent.disk.guard import Guard, GuardDamaged, read_guard, write_guard
+from agent.disk.recovery import COPY_MARKER
 from agent.disk.restore_swap import finish_if_interrupted
+from agent.disk.start_over import set_aside
 from agent.settings.file import Settings
 from gossip.join.client import request_join, request_of
 from gossip.join.messages import JoinCode, JoinReply
@@ -70,7 +72,7 @@ def check_new(settings: Settings, token_text: str | None) -> None:
     token = None if token_text is None else JoinToken.parse(token_text)
     stage = asyncio.run(_stage(settings))
     if stage is _Stage.JOINING and token is None:
-        hint = f"Repeat the join command on this host. To create a cluster instead, first {_move_away(settings)}."
+        hint = f"Repeat the join command on this host. To create a cluster instead, first run {set_aside(settings.node)}."
         raise UsageError(f"{settings.node.state_dir}: a join was interrupted; nothing was changed", code="already-member", hint=hint)
     if stage not in (_Stage.BEGUN, _Stage.JOINING):
         _refuse_if_made(settings, stage, token)
@@ -117,12 +119,8 @@ def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None =
         raise UsageError(
             f"{made}: this node was set up before{_home(directory, token)}; nothing was changed",
             code="already-member",
-            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, stop the agent and {_move_away(settings)}.",
+            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside(settings.node)}.",
         )
-
-
-def _move_away(settings: Settings) -> str:
-    return f"move {settings.node.state_dir} and {settings.node.keys_dir} away"
 
 
 def _home(state_dir: Path, token: JoinToken | None) -> str:
@@ -174,6 +172,7 @@ async def _open_new(settings: Settings) -> Database:
 async def _new_keys(settings: Settings, database: Database) -> NodeKeys:
     """Replace whatever an interrupted `init` or `join` has left with new keys."""
     await database.begin_anew({_BEGUN: b""}, (), ())
+    _forget(settings.node.state_dir, [COPY_MARKER])
     _forget_keys(settings)
     keys = NodeKeys.generate()
     keys.save(settings.node.keys_dir)

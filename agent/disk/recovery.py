@@ -7,7 +7,7 @@
 | gone | there | a new one with the same birth; its peers fill it: `database-lost` |
 | damaged | there | moved aside, then the same: `database-damaged` |
 | there | gone or damaged | it may be older: as restored, `guard-missing` |
-| from `pathmesh restore` | from it too | as restored; `clone` if its original still answers |
+| from `pathmesh restore` | from it too | as restored; a read-only copy once its original has answered |
 | of another node | there | refused: one of the two was copied |
 | gone | gone | not a member |
 
@@ -15,6 +15,7 @@ A node that is alone in its cluster has no peers that could fill a new database:
 """
 
 import asyncio
+import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,8 +29,10 @@ from agent.disk.guard import BLOCK, Guard, GuardDamaged, Keeper, read_guard, wri
 from agent.disk.guard import FILE_NAME as GUARD_NAME
 from agent.disk.key_change import KeyChange, guarding, install, reborn
 from agent.disk.restore_swap import finish_if_interrupted
+from agent.disk.start_over import set_aside
 from agent.settings.file import Settings
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from store import durable
 from store.codes.cluster import CLONE
 from store.codes.entry import Code
 from store.codes.files import (
@@ -40,6 +43,7 @@ from store.codes.files import (
     GUARD_MISMATCH,
     GUARD_MISSING,
     KEY_MISSING,
+    STATE_DIR,
 )
 from store.codes.trust import KEY_FOREIGN
 from store.database.file import FILE_NAME, Database, Loaded
@@ -53,6 +57,8 @@ from store.replica.succession import successor_actor
 
 FROM_BACKUP = "backup"
 """The fact of a database that came from a backup: when that was made."""
+COPY_MARKER = "restored-copy"
+"""An empty file that marks a copy which has found its original. It is no part of the database, so that another restore keeps it."""
 _HOST_STAYS = (
     "peers send what is newer; if apply still says `prune-deferred` then, see `pathmesh render --diff`, and `pathmesh apply --now`"
 )
@@ -85,6 +91,8 @@ class OpenedState:
     keeper: Keeper
     restored: bool
     notices: tuple[Notice, ...] = ()
+    copy: bool = False
+    """Whether this node has ever found its original running. See `agent.cluster.restored_copy`."""
 
 
 async def open_state(settings: Settings) -> OpenedState:
@@ -158,22 +166,32 @@ async def _as_it_is(
         )
         if restored:
             birth = msgspec.structs.replace(birth, bootstrap=now.members)
-        if FROM_BACKUP in loaded.meta:
-            notices += await _beside_original(now, keys)
+        if FROM_BACKUP in loaded.meta or _is_copy(directory):
+            notices += await _beside_original(directory, now, keys)
         keeper = await _begin(database, now, {})
     except BaseException:
         await database.close()
         raise
-    return OpenedState(database, birth, keys, replica, loaded.meta, loaded.streams, now.epoch, keeper, restored, notices)
+    return OpenedState(
+        database, birth, keys, replica, loaded.meta, loaded.streams, now.epoch, keeper, restored, notices, _is_copy(directory)
+    )
 
 
-async def _beside_original(guard: Guard, keys: NodeKeys) -> tuple[Notice, ...]:
-    """The alarm if another process answers with this node's key, at the address that the cluster has for it."""
+def _is_copy(directory: Path) -> bool:
+    return os.path.lexists(directory / COPY_MARKER)
+
+
+async def _beside_original(directory: Path, guard: Guard, keys: NodeKeys) -> tuple[Notice, ...]:
+    """Mark this node as a copy and return the alarm, if another process answers with its key at its registered address."""
     from gossip.wire.original import answers
 
     own = next((member for member in guard.members if member.name == guard.birth.name), None)
     if own is None or not await asyncio.to_thread(answers, own.endpoint, keys):
         return ()
+    try:
+        durable.write(directory / COPY_MARKER, b"")
+    except OSError as fault:
+        raise UnavailableError(f"{directory / COPY_MARKER}: cannot be written: {fault.strerror}", code=STATE_DIR) from None
     return (Notice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)
 
 
@@ -190,8 +208,8 @@ async def _anew(settings: Settings, guard: Guard, damage: UnavailableError | Non
         raise UnavailableError(
             f"{what}; this node is alone in its cluster, so no peer has a copy",
             code=DATABASE_CORRUPT if damage is not None else DATABASE_LOST,
-            hint=f"keep the file; bring {FILE_NAME} back from a backup, or to start over move {directory} and "
-            f"{settings.node.keys_dir} away, then `pathmesh init`",
+            hint=f"Keep the file and restore a backup. To start over instead, run {set_aside(settings.node)} on this host, "
+            f"then `pathmesh init --name {guard.birth.name}`.",
         )
     notice = Notice(DATABASE_LOST, f"{what}: a new one was made", _GOES_ON)
     # A journal that outlived its database would be replayed into the new one.
@@ -201,13 +219,16 @@ async def _anew(settings: Settings, guard: Guard, damage: UnavailableError | Non
         notice = Notice(DATABASE_DAMAGED, f"{what}: it is kept as {aside}, and a new one was made", _GOES_ON)
     birth = msgspec.structs.replace(guard.birth, bootstrap=guard.members)
     now = msgspec.structs.replace(guard, birth=birth, epoch=guard.epoch + 1, least=0, restored=True)
+    notices = (notice, *(await _beside_original(directory, now, keys) if _is_copy(directory) else ()))
     database = await Database.open(directory)
     try:
         keeper = await _begin(database, now, {"node": encode_birth(birth)})
     except BaseException:
         await database.close()
         raise
-    return OpenedState(database, birth, keys, Replica(birth.cluster_id, verify), {}, {}, now.epoch, keeper, True, (notice,))
+    return OpenedState(
+        database, birth, keys, Replica(birth.cluster_id, verify), {}, {}, now.epoch, keeper, True, notices, _is_copy(directory)
+    )
 
 
 async def _begin(database: Database, guard: Guard, meta: dict[str, bytes]) -> Keeper:
@@ -224,7 +245,7 @@ def load_keys(settings: Settings) -> NodeKeys:
     except UsageError as fault:
         if fault.code != KEY_MISSING:
             raise
-        hint = f"bring them back from a backup; else move {settings.node.state_dir} away and join again"
+        hint = f"Restore a backup of this node. If you have none, run {set_aside(settings.node)} on this host and let it join again."
         raise UsageError(fault.message, code=fault.code, hint=hint) from None
 
 

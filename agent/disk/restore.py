@@ -17,6 +17,7 @@ from agent.disk.guard import Guard, GuardDamaged, read_guard, write_guard
 from agent.disk.key_change import keys_in, read_change
 from agent.disk.recovery import FROM_BACKUP, OpenedState, open_staged
 from agent.disk.restore_swap import PREPARING, finish, key_files, swap
+from agent.disk.start_over import set_aside
 from agent.settings.file import Settings
 from gossip.wire.keys import NodeKeys
 from store import durable
@@ -49,7 +50,7 @@ def restore(settings: Settings, source: Path) -> tuple[Label, Path | None]:
         raise UsageError(f"{source}: cannot be read: {fault.strerror}", code="file-unreadable", hint="name a backup's file") from None
     except UnavailableError as fault:
         if fault.code == ALREADY_RUNNING:
-            fault.hint = "stop the agent first: systemctl stop pathmesh; nothing was changed"
+            fault.hint = "stop the agent first: run `systemctl stop pathmesh` on this host; nothing was changed"
         raise
 
 
@@ -134,5 +135,5 @@ def _another(settings: Settings, opened: OpenedState, found: str) -> UsageError:
     return UsageError(
         f"{found}; the backup is of another identity, {opened.birth.name} of cluster {opened.birth.cluster_name}; nothing was changed",
         code="other-node",
-        hint=f"take this node's newest backup; to make it the other one, move {settings.node.state_dir} and {settings.node.keys_dir} away",
+        hint=f"Use this node's newest backup. To replace this node with the other one, first run {set_aside(settings.node)} on this host.",
     )

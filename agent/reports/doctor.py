@@ -1,5 +1,6 @@
 """What is wrong with this node and its place in the cluster, and what to do about it: what the status says of it, and a closer look."""
 
+import shlex
 import shutil
 from collections.abc import Collection, Iterator
 from ipaddress import ip_address
@@ -13,7 +14,7 @@ from agent.picture.skew import MOST_SECONDS
 from agent.reports.judged import judgement
 from apply.config import recheck_wwid
 from gossip.mesh.liveness import Opinion
-from gossip.mesh.peers import Peer
+from gossip.mesh.peers import LATELY_MS, Peer
 from gossip.runner import boottime_ms
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit
@@ -32,6 +33,8 @@ from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS
 from store.codes.settings import RECHECK_WWID_OFF
 from store.errors import PathmeshError, UsageError, listed
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
+from store.replica.clocks import covers
+from store.replica.succession import successor_actor
 
 LEAST_FREE_BYTES = 256 * 2**20
 _NAMED = 5
@@ -66,7 +69,7 @@ def _is_of(found: Finding, shared: Collection[str]) -> bool:
 
 def _connections(node: Node) -> Iterator[Finding]:
     engine, now = node.runner.engine, boottime_ms()
-    if engine.member is None or not engine.member.active:
+    if engine.member is None or not engine.member.active or node.runner.withdrawn:
         return
     maintained, found = node.picture.maintenance(), node.host.reach
     for peer in sorted(engine.peers.values(), key=lambda peer: peer.name):
@@ -91,9 +94,17 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
     age = engine.liveness.direct_age_ms(peer.name, now)
     since = "since this agent's start" if age is None else f"for {lasting(age / 1000)}"
     ours = f"this node's mesh port{f' ({here.endpoint})' if here is not None else ''}"
-    if unheard and unreached:
+    knock_ms = engine.replaced_knock_ms(peer.name)
+    # A node that changes its keys may use the old ones for a moment, so only a knock well after its last message counts.
+    if unheard and knock_ms is not None and (age is None or knock_ms - (now - age) > LATELY_MS):
+        what = "a host has tried to connect with keys that this member has replaced, so it was probably restored from an older backup"
+        hint = (
+            f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
+            f"first name that address with `pathmesh member find` on {node.birth.name}."
+        )
+    elif unheard and unreached:
         what = f"neither heard nor reached {since}"
-        hint = f"is its agent running? can {peer.endpoint} be reached from here, and {ours} from there?"
+        hint = f"is its agent running? can {peer.endpoint} be reached from here, and {ours} from there?{_key_advice(node, peer, age)}"
     elif unheard:
         what = f"a connection to it stands, but it was not heard directly {since}"
         hint = f"can {ours} be reached from there? a firewall here, gossip.advertise; its log says what it finds"
@@ -101,6 +112,26 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
         what = "it is heard, but no connection to it can be made"
         hint = f"can {peer.endpoint} be reached from here? a firewall there, the route to it, its gossip.advertise"
     return finding(NOT_CONNECTED, f"{peer.name} ({opinion.value}): {what}", hint, severity)
+
+
+def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
+    """Return the sentences to add to a hint if a key change can explain why a peer is unreachable."""
+    name, engine = node.birth.name, node.runner.engine
+    me, advice = engine.member, ""
+    if me is None:
+        return advice
+    changed_keys = me.actor == successor_actor(name, me.signing_key, me.curve_key)
+    if changed_keys and not covers(engine.clock_of(peer.name) or {}, engine.replica.authors[me.actor][0].by):
+        advice += f" If it missed this node's key change and has moved, name its address with `pathmesh member find` on {name}."
+    if age_ms is not None:
+        return advice
+    address = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
+    if me.endpoint != address:
+        find = shlex.join(["pathmesh", "member", "find", name, address])
+        advice += f" If keys were changed while this node was away, run `{find}` on {peer.name}."
+    if engine.identity.restored:
+        advice += " If keys were changed after this node's backup was made, restore a newer backup or let this node join again."
+    return advice
 
 
 def _storage(node: Node) -> Iterator[Finding]:
@@ -123,7 +154,7 @@ def _clocks(node: Node) -> Iterator[Finding]:
 
 def _settings(node: Node) -> Iterator[Finding]:
     member = node.runner.engine.member
-    if member is None:
+    if member is None or node.runner.withdrawn:
         return
     now = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
     if member.active and member.endpoint != now:

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 
 from agent.cluster.admins import admins
+from agent.disk.start_over import join_again
 from agent.edits.edit_view import short
 from agent.node import Node
 from agent.picture.cell_view import lasting
@@ -26,7 +27,7 @@ from store.codes.entry import Code, Severity
 from store.codes.files import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.finding import Finding, finding
 from store.codes.table import TABLE, advice
-from store.codes.trust import EDITS_DAMAGED, EDITS_FELL, KEY_UNSIGNED, NAMES_ALIKE, NO_ADMIN, SPLIT
+from store.codes.trust import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.errors import listed
 from store.replica import level
 from store.replica.members import MemberState
@@ -62,21 +63,21 @@ def _page(node: Node) -> list[Finding]:
 def _membership(node: Node) -> Iterator[Finding]:
     engine, name = node.runner.engine, node.birth.name
     member = engine.member
-    if node.keys.unsigned:
-        yield finding(KEY_UNSIGNED)
+    if (fault := node.runner.refusal()) is not None:
+        yield finding(Code(fault.code), fault.message, fault.hint)
     elif engine.name_taken:
-        hint = f"join anew under another name: move {_places(node)} away, then `pathmesh join - --name NAME`"
+        hint = f"To join again, {join_again(node.settings.node, None)}."
         yield finding(NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only", hint)
     elif member is None:
         yield finding(JOINING)
     elif member.state is MemberState.LEFT:
-        hint = f"stop its agent; to join again move {_places(node)} away, then `pathmesh join -`"
+        hint = f"Stop its agent. To join again, {join_again(node.settings.node, name)}."
         yield finding(LEFT, "this node has left the cluster: it hears nobody, and what it shows is old", hint)
     elif member.state is MemberState.RETIRED:
         ending = engine.replica.endings.get(member.actor)
         fell = ending is not None and engine.replica.authors[member.actor][0].by in engine.replica.fallen
         why = "the node that let this one in was evicted: its membership fell, and it is read-only" if fell else TABLE[RETIRED].words
-        yield finding(RETIRED, why, f"stop its agent; to join again move {_places(node)} away, then `pathmesh join -` with a new token")
+        yield finding(RETIRED, why, f"Stop its agent. To join again, {join_again(node.settings.node, name)}.")
 
 
 def _trust(node: Node) -> Iterator[Finding]:
@@ -108,15 +109,10 @@ def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
             yield finding(NAMES_ALIKE, f"{entry.words}: {_named(alike)}", entry.hint.replace(retire("NODE"), choice))
 
 
-def _places(node: Node) -> str:
-    """Where all is that makes this node who it is."""
-    return f"{node.settings.node.state_dir} and {node.settings.node.keys_dir}"
-
-
 def _identity(node: Node) -> Iterator[Finding]:
     continuity = node.runner.engine.continuity
     if continuity is Continuity.CLONED:
-        hint = f"stop one of the two; a copy needs an identity of its own: move {_places(node)} away there, then `pathmesh join -`"
+        hint = f"Stop one of the two. To give this copy an identity of its own, {join_again(node.settings.node, None)}."
         yield finding(CLONED, hint=hint)
     elif continuity is Continuity.RESTORED and not _left(node) and not _why_restored(node):
         yield finding(RESTORED)

@@ -7,10 +7,15 @@ that retired it, with the admissions that prove who signed, and ends the connect
 The retired member cannot commit such an edit: it lacks what that has seen, and gets no more of the configuration. It checks the proof
 against what it knows, shows itself as retired, and ends its connections, until it is started again and told again.
 
+A node that knocks with keys that were replaced since, because it was restored from an older backup, is told in the same way. After a
+planned change the proof is the one edit that the node itself signed with those keys. Such a node is only called at an address that was
+registered for it or that an admin has named, never at one that the holder of the old keys chooses.
+
 Two sides that have retired each other would never knock. So an admin calls on retired admins of its own accord now and then, and while a
 call lasts it reads of the other one thing: a proof that it was retired over there. That changes nothing here; people are told.
 """
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -25,7 +30,7 @@ from store.limits import limit
 from store.replica.authors import proven_end
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import EditError, SignedEdit, decode_edit
-from store.replica.members import Member, MemberState, Role, registered
+from store.replica.members import Ending, Member, MemberState, Role, registered
 from store.replica.replica import Replica
 from store.replica.succession import possesses, successor
 
@@ -64,6 +69,12 @@ class Farewell:
         """When each knocked first."""
         self._called_ms: dict[str, int] = {}
         """When each was last called. Only retired members' keys come in here."""
+        self._attempts: Counter[Actor] = Counter()
+        """How often each replaced actor was called. The calls alternate between its addresses."""
+        self.replaced_knock_ms: dict[str, int] = {}
+        """When a key that was replaced was last refused, by the name of its member."""
+        self._replacement: Member | None = None
+        """The registration that replaced this node's own, according to a proof."""
         self.sides: dict[str, Side] = {}
         """By the name of the retired admin that showed it."""
         self._read: set[str] = set()
@@ -72,7 +83,7 @@ class Farewell:
         self._sought: list[Member] = []
 
     def concerns(self, key: str) -> bool:
-        """Whether this is the key of a retired member."""
+        """Whether this is the key of a retired member, or a key that was replaced."""
         return self._retired(key) is not None
 
     def knocked(self, key: str, now_ms: int) -> None:
@@ -81,7 +92,9 @@ class Farewell:
         actor = self._retired(key)
         if actor is None or me is None or not me.active or key in self._mesh.peers or key in self._calls:
             return
-        if now_ms - self._knocked_ms.setdefault(key, now_ms) < 2 * OUT_MS:
+        if (new := replacement(self._state.replica, actor)) is not None:
+            self.replaced_knock_ms[new.name] = now_ms  # It is called without delay, because it acknowledges writes until it knows.
+        elif now_ms - self._knocked_ms.setdefault(key, now_ms) < 2 * OUT_MS:
             return
         if now_ms - self._called_ms.get(key, -(10**9)) < limit("farewell_gap_ms"):
             return
@@ -100,10 +113,30 @@ class Farewell:
         member = next((m for signed in edits for m in registered(signed.edit.changes) if m.actor == actor), None)
         if member is None or not proof:
             return False
-        peer = Peer(member.curve_key, member.name, member.endpoint, member.name, actor)
-        self._calls[peer.key] = _Call(peer, tuple(signed.raw for signed in proof), now_ms, member.role is Role.ADMIN)
-        state.effects.append(Connect(peer.key, member.endpoint))
+        retired = state.replica.endings[actor].state is MemberState.RETIRED
+        peer = Peer(member.curve_key, member.name, self._address(member), member.name, actor)
+        raws = tuple(signed.raw for signed in proof if retired or signed.dot == state.replica.endings[actor].by)
+        self._calls[peer.key] = _Call(peer, raws, now_ms, retired and member.role is Role.ADMIN)
+        state.effects.append(Connect(peer.key, peer.endpoint))
         return True
+
+    def _address(self, ended: Member) -> str:
+        """Return where to call. A node with replaced keys may be where it is registered now, or where it was when the keys changed."""
+        replica = self._state.replica
+        new, present = replacement(replica, ended.actor), replica.registry.by_name.get(ended.name)
+        if new is None or present is None:
+            return ended.endpoint
+        if present.curve_key in self._mesh.elsewhere:
+            return self._mesh.elsewhere[present.curve_key]
+        self._attempts[ended.actor] += 1
+        return present.endpoint if self._attempts[ended.actor] % 2 else new.endpoint
+
+    @property
+    def replacement(self) -> Member | None:
+        """The registration with other keys that has replaced this node's own, if one is committed or proven."""
+        if (me := self._state.member) is not None and me.active:
+            return None  # A proof no longer applies once the edit in it has been revoked.
+        return self._replacement or replacement(self._state.replica, self._state.identity.actor)
 
     def follow(self, now_ms: int) -> None:
         """The members have changed: who is looked for are the retired admins that still hold their names."""
@@ -161,20 +194,29 @@ class Farewell:
                     self._state.effects.append(Disconnect(key))
 
     def heard(self, raws: Iterable[bytes]) -> bool:
-        """Whether these edits prove that this node was retired, which it did not know. Then its registration says so from now on."""
+        """Return whether these edits are new proof that this node was retired or that its keys were replaced. If so, it is read-only."""
         state, found = self._state, tuple(raws)
         me = state.member
         if (
             me is None
             or me.state is MemberState.RETIRED
             or len(found) > PROOF_EDITS
-            or not any(b"retired" in raw or b"evicted" in raw for raw in found)
+            or not any(b"retired" in raw or b"evicted" in raw or b"succeeds" in raw for raw in found)
         ):
             return False
         new = [signed for signed in _readable(found) if not state.replica.has(signed.dot)]
-        ending = proven_end(state.replica.authors_copy(), new, state.identity.actor, state.identity.verify)
+        own = (signed for signed in new if signed.edit.owner == me.actor and successor(me.name, signed.edit) is not None)
+        change = next((signed for signed in own if state.replica.signer(signed) is not None), None)
+        if change is not None:
+            ending: Ending | None = Ending(MemberState.RETIRED, change.dot)
+        elif any(b"retired" in raw or b"evicted" in raw for raw in found):
+            ending = proven_end(state.replica.authors_copy(), new, state.identity.actor, state.identity.verify)
+        else:
+            return False
         if ending is None or ending.state is not MemberState.RETIRED:
             return False
+        shown = next((signed for signed in new if signed.dot == ending.by), None)
+        self._replacement = _registered_instead(shown, me.name, me.actor)
         state.replica.believe(state.identity.actor, ending)
         return True
 
@@ -194,9 +236,21 @@ class Farewell:
     def _retired(self, key: str) -> Actor | None:
         replica = self._state.replica
         for actor, ending in replica.endings.items():
-            if ending.state is MemberState.RETIRED and any(author.curve_key == key for author in replica.authors.get(actor, ())):
+            held = any(author.curve_key == key for author in replica.authors.get(actor, ()))
+            if held and (ending.state is MemberState.RETIRED or replacement(replica, actor) is not None):
                 return actor
         return None
+
+
+def replacement(replica: Replica, actor: Actor) -> Member | None:
+    """Return the registration with new keys that ended this actor, or None if the actor has not ended in that way."""
+    ending = replica.endings.get(actor)
+    return ending and _registered_instead(replica.signed(ending.by), replica.authors[actor][0].name, actor)
+
+
+def _registered_instead(ending: SignedEdit | None, name: str, actor: Actor) -> Member | None:
+    members = registered(ending.edit.changes) if ending is not None else ()
+    return next((member for member in members if member.name == name and member.active and member.actor != actor), None)
 
 
 def proof_of_end(replica: Replica, actor: Actor) -> tuple[SignedEdit, ...]:

@@ -72,7 +72,8 @@ class Moves:
         if moved.answer:
             self.reached |= moved.endpoint == self._own
             return
-        member = state.replica.registry.by_key.get(peer.key)
+        announced = (new for new in self._mesh.successors.values() if new.curve_key == peer.key)
+        member = state.replica.registry.by_key.get(peer.key) or next(announced, None)
         if member is None or peer.hello is None:
             return
         if not state.identity.verify(member.signing_key, self._signed(peer.hello.boot_nonce, moved.endpoint), moved.signature):

@@ -67,6 +67,13 @@ KEY_FOREIGN = TRUST.code(
     "eine Schlüsseldatei ist nicht die, die der Eintrag dieses Knotens nennt",
     "bring this node's own file back; without it retire the node and let it join again",
 )
+KEY_REPLACED = TRUST.code(
+    "key-replaced",
+    ERROR,
+    "this node uses keys that were replaced, for example because it was restored from an older backup, so it is read-only",
+    "dieser Knoten benutzt ersetzte Schlüssel, etwa aus einer älteren Sicherung, und kann deshalb nur lesen",
+    "Restore a backup that was made after the key change, or let the node join again. `pathmesh doctor` on that node lists the commands.",
+)
 KEY_UNSIGNED = TRUST.code(
     "key-unsigned",
     WARNING,

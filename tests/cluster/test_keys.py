@@ -6,7 +6,7 @@ import signal
 import pytest
 
 from agent.disk.key_change import read_change
-from scripts.cluster.nodes import together, wait_for
+from scripts.cluster.nodes import free_ports, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS
 
@@ -62,6 +62,21 @@ def test_keys_change_while_the_only_peer_is_away(members):
     settled(n1)
     n1.stop()
     wait_for("n1 is missed", lambda: "cannot be heard" in n2.run("key", "rotate", "--dry-run", check=False).stderr, 60)
+
+
+def test_a_member_that_moved_during_the_change_receives_the_keys_after_member_find(members):
+    n1, n2 = members("editor").nodes
+    n2.stop()
+    assert "backups of n1 are obsolete" in n1.run("key", "rotate").stderr
+    (port,) = free_ports(1)
+    n2.ports = (port, port, n2.ports[2])
+    n2.prepare()
+    n2.start_agent()
+    command = f"`pathmesh member find n2 tcp://127.0.0.1:{port}` on n1"
+    wait_for("the doctor names the command", lambda: command in n2.run("doctor", check=False).stdout, 60)
+    n1.run("member", "find", "n2", f"tcp://127.0.0.1:{port}")
+    reaches(n1, n2, comment="found")
+    settled(n1)
 
 
 def test_a_crash_at_any_step_leaves_a_node_that_starts(members):

@@ -58,6 +58,7 @@ async def get_tokens(node: Node, _: Request) -> Response:
 
 async def post_token(node: Node, request: Request) -> Response:
     body = await body_as(request, TokenBody)
+    node.runner.require_writable()
     return json_response(await node.members.create_token(body.role, body.uses, body.ttl_seconds))
 
 
@@ -103,6 +104,7 @@ def reach_of(node: Node) -> dict[str, Any]:
 
 async def post_leave(node: Node, request: Request) -> Response:
     body = await body_as(request, LeaveBody)
+    node.runner.require_writable()
     return json_response(
         await node.departure.leave(purge=body.purge, wait_seconds=body.wait_seconds, reason=body.reason, dry_run=flag(request, "dry_run"))
     )

@@ -12,6 +12,7 @@ from agent.cluster.sides import written_since
 from agent.node import Node
 from gossip.events import Located
 from gossip.wire.addresses import parse_endpoint
+from store.codes.files import CLONED
 from store.errors import PathmeshError, UsageError
 
 
@@ -48,6 +49,9 @@ async def get_keys(node: Node, _: Request) -> Response:
 
 async def post_rotate(node: Node, request: Request) -> Response:
     body, dry_run = await body_as(request, RotateBody), flag(request, "dry_run")
+    # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
+    if (fault := node.runner.refusal()) is not None and fault.code == CLONED:
+        raise fault
     await (node.keys.give_up(dry_run=dry_run) if body.leaked else node.keys.rotate(reason=body.reason, dry_run=dry_run))
     if not dry_run:
         await node.members.revoke_tokens()  # they name the old key
@@ -96,6 +100,8 @@ async def put_address(node: Node, request: Request) -> Response:
     if name not in node.runner.engine.mesh.watched:
         raise UsageError(f"no other member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
     parse_endpoint(body.endpoint)
+    if node.runner.withdrawn:
+        node.runner.require_writable()
     connected = node.runner.engine.connected(name)
     if not connected:
         node.runner.dispatch(Located(name, body.endpoint))

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from agent.cli.base import Group
-from agent.cli.commands.trust import tell_falls, with_new_keys
+from agent.cli.commands.trust import say_backups_obsolete, tell_falls, with_new_keys
 from agent.cli.console import Console
 from agent.cli.output import text_of
 from agent.cli.writes import Write, check_digest, read_document, write_options
@@ -44,6 +44,8 @@ def status(console: Console) -> None:
 def rotate(console: Console, leaked: bool, write: Write) -> None:
     """Give this node new keys. Its host is not touched; its join tokens and web sessions end.
 
+    Older backups of this node become obsolete. Make a new one afterwards.
+
     \b
     Examples:
       pathmesh key rotate
@@ -56,6 +58,8 @@ def rotate(console: Console, leaked: bool, write: Write) -> None:
         console.say(f"dry run: {answer['node']} would get new keys, nothing was written")
     else:
         _tell(console, answer if write.dry_run else answer | with_new_keys(console))
+    if not write.dry_run:
+        say_backups_obsolete(console, answer["node"])
 
 
 @key.command("accept")

@@ -59,7 +59,7 @@ def list_members(console: Console) -> None:
     console.table(("MEMBER", "ROLE", "STATE", "LIVENESS", "ACTOR", "AGE", "ENDPOINTS"), rows, empty="no members")
 
 
-for verb in (trust.evict, trust.fallen, trust.find, trust.promote, trust.split, trust.vote):
+for verb in (trust.evict, trust.fallen, trust.find, trust.promote, trust.split, trust.take_over, trust.vote):
     member.add_command(verb)
 
 

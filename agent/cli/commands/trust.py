@@ -148,6 +148,14 @@ def promote(console: Console, source: str, write: Write) -> None:
         console.json(answer)
     else:
         console.say(f"{answer['admin']} {'would be' if write.dry_run else 'is'} an admin, by the votes of {listed(answer['voters'], 10)}")
+    if not write.dry_run:
+        say_backups_obsolete(console, answer["admin"])
+
+
+def say_backups_obsolete(console: Console, name: str) -> None:
+    """Tell the admin to make a new backup after this node's keys have changed."""
+    command = f"pathmesh backup ~/{name}-$(date +%F-%H%M%S).backup"
+    console.say(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
 
 
 def with_new_keys(console: Console) -> dict[str, Any]:
@@ -180,7 +188,10 @@ def find(console: Console, name: str, address: str) -> None:
         "connected"
     ]:
         if time.monotonic() > end:
-            hint = "does its agent run, and listen there? can it reach this node's `gossip.advertise`?"
+            hint = (
+                f"Check that the agent of {name} listens there and can reach this node. If {name} changed its keys while this node was "
+                f"away, run this command on {name} instead, with this node's name and address. `pathmesh doctor` on {name} may show more."
+            )
             raise PathmeshError(f"{name} has not answered at {endpoint} within {seconds:g} s", code="not-connected", hint=hint)
         time.sleep(0.3)
     if console.output == "json":
@@ -223,6 +234,31 @@ def split(console: Console, source: str | None) -> None:
         console.say("older removals are not listed: see `pathmesh config history`")
     if body["overrides"] is not None:
         console.say("the overrides were changed here too: `pathmesh overrides show`")
+
+
+@click.command("take-over", cls=Command)
+@click.pass_obj
+def take_over(console: Console) -> None:
+    """Let this restored copy replace its original, which must be gone permanently. Stop the agent first.
+
+    A copy that has found its original running stays read-only and disconnected until you run this command on it. Never start the
+    original again afterwards.
+
+    \b
+    Example:
+      systemctl stop pathmesh && pathmesh member take-over && systemctl start pathmesh
+    """
+    import asyncio
+
+    from agent.cluster.restored_copy import take_over as replace_original
+
+    name, changed = asyncio.run(replace_original(console.settings()))
+    if console.output == "json":
+        console.json({"node": name, "changed": changed})
+    elif changed:
+        console.say(f"This host is now {name}. Run `systemctl start pathmesh` on it, and never start the original again.")
+    else:
+        console.say(f"{name} is not a read-only copy: nothing to change")
 
 
 @click.command("anew", cls=Command)
