@@ -7,6 +7,7 @@ from apply.options.wwid import device_path
 from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding, finding
 from store.codes.hints import placeholders
+from store.codes.maps import NON_OPTIMIZED_GROUP, PATH_LEFT_OUT
 from store.codes.table import explain, matters, worst_first
 from store.health.matrix import CellState, Expectation, ShownCell
 
@@ -34,13 +35,21 @@ def cell_findings(
     found: dict[Code, list[str]] = {}
     for node, cell in concerned(shown, expectation, excluded):
         for code in cell.reasons:
-            if matters(code) and not code.startswith("reporter-"):
+            if matters(code) and not code.startswith("reporter-") and not _is_cured(code, cell):
                 found.setdefault(code, []).append(node)
     for node, codes in sorted(flags.items()):
         for code in codes if node not in excluded else ():
             if explain(code) is not None and node not in found.setdefault(code, []):
                 found[code].append(node)
     return {code: _finding(code, about, name, sorted(found[code]), shown) for code in sorted(found, key=worst_first)}
+
+
+def _is_cured(code: Code, shown: ShownCell) -> bool:
+    """Return whether a recovering map still lists this reason although the path or the group that its hint needs is no longer reported."""
+    if code not in (PATH_LEFT_OUT, NON_OPTIMIZED_GROUP) or shown.cell is None:
+        return False
+    detail = shown.cell.read(MapDetail)
+    return not (detail.left_out if code == PATH_LEFT_OUT else detail.better_group)
 
 
 def _finding(code: Code, about: About, name: str, nodes: Sequence[str], shown: Mapping[str, ShownCell]) -> Finding:

@@ -4,6 +4,7 @@ Whoever answers at such a portal gives the host disks, and one with the WWID of 
 is not enough for one.
 """
 
+import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address, ip_network
@@ -82,6 +83,7 @@ def left_behind(before: Model, after: Model, members: Collection[str]) -> Iterat
             continue
         nodes = listed(sorted(node for node in members if storage.nodes is None or node in storage.nodes), _NAMED) or "its nodes"
         message = f"storage {storage.id}: sessions and open-iscsi's records of {target.name} at {', '.join(gone)} stay on {nodes}"
-        command = f"iscsiadm -m node -T {target.name} -p {gone[0] if len(gone) == 1 else 'PORTAL'}"
+        command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", gone[0]])
         hint = f"on each node, once nothing uses their paths: `{command} --logout`, then `{command} -o delete`"
+        hint += ". Do the same for the other portals" if len(gone) > 1 else ""
         yield Problem(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)

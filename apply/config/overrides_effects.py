@@ -1,5 +1,6 @@
 """What the overrides do to this cluster: which options they go before, what the oldest node makes of them, what they hide."""
 
+import shlex
 from collections.abc import Iterator, Sequence
 
 from apply.config.blacklist import brought_about, hidden_maps, hidden_problem, loss_problem, losses, unchecked
@@ -72,7 +73,11 @@ def _winners(statements: Sequence[Statement], model: Model) -> Iterator[Problem]
                 message = f"{keyword} {value!r} goes before {mine!r} in the defaults entry of the configuration"
                 yield _winner(setting, message)
             elif section.keyword == "defaults" and mine is None and keyword in _DEFAULTS_OPTIONS:
-                yield _winner(setting, f"{keyword} is an option of the configuration too", f"pathmesh defaults set {keyword}=…")
+                yield _winner(
+                    setting,
+                    f"{keyword} is an option of the configuration too",
+                    f"pathmesh defaults set {shlex.quote(f'{keyword}={value}')}",
+                )
             if section.keyword == "overrides":
                 yield from _over_devices(setting, devices)
                 own = sorted(wwid for wwid, lun in model.luns.items() if lun.options.get(keyword, value) != value)

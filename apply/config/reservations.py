@@ -30,4 +30,5 @@ def shared_keys(model: Model) -> Iterator[Problem]:
         where = "defaults" if for_all else f"LUN {listed(keyed, 5)}"
         key = DEFAULTS if for_all else WWID_PREFIX + next(w for w, lun in model.luns.items() if (lun.alias or w) == keyed[0])
         message = f"{where}: reservation-key is the same on all nodes, so who fences one of them takes the LUN from all"
-        yield Problem(SHARED_KEY, key, message, "reservation-key", KEY_PER_NODE, Severity.WARNING)
+        hint = KEY_PER_NODE if for_all else advice(SHARED_KEY, LUN=keyed[0], MAP=keyed[0])
+        yield Problem(SHARED_KEY, key, message, "reservation-key", hint, Severity.WARNING)

@@ -225,6 +225,14 @@ def _register(m: Map, *, registered: bool) -> str:
     return OK
 
 
+def _switch_group(daemon: Daemon, parameters: Mapping[str, str]) -> bool:
+    m, number = daemon.find_map(parameters["map"]), parameters["group"]
+    if m is None or not number.isdecimal() or not 1 <= int(number) <= len(m.groups):
+        return False
+    m.active = int(number) - 1
+    return True
+
+
 def _reconfigure(daemon: Daemon, parameters: Mapping[str, str]) -> str:
     daemon.request_reconfigure()
     return OK
@@ -264,6 +272,7 @@ _HANDLERS: Mapping[str, Handler] = {
     "add path": lambda d, p: d.add_path(p["path"]) + "\n",
     "add map": _outcome(lambda d, p: d.add_map(p["map"])),
     "remove map": _outcome(lambda d, p: d.remove_map(p["map"])),
+    "switch map group": _outcome(_switch_group),
     "reload map": _outcome(lambda d, p: d.reload_map(p["map"])),
     "resize map": _outcome(lambda d, p: d.resize_map(p["map"])),
     "disablequeueing map": _outcome(lambda d, p: d.set_queueing(p["map"], enabled=False)),

@@ -41,7 +41,7 @@ SHARED_KEY = SETTINGS.code(
     WARNING,
     "all nodes have the same reservation key: who fences one takes the LUN from all",
     "alle Knoten haben denselben Reservierungsschlüssel: wer einen aussperrt, nimmt die LUN allen",
-    "for a key on each node: `pathmesh lun set LUN reservation-key=file`, and on each `multipathd setprkey map NAME key KEY`",
+    "Run `pathmesh lun set LUN reservation-key=file`. Then run `multipathd setprkey map MAP key KEY` on each node, with a key of its own",
 )
 ALL_PORTS = SETTINGS.code(
     "all-ports",

@@ -82,28 +82,28 @@ VG_NOT_ON_BASE = STORAGES.code(
     WARNING,
     "the volume group is on another device than the storage's base",
     "die Volume-Gruppe liegt auf einem anderen Gerät als der Basis der Storage",
-    "is that a snapshot, and the right LUN gone? then bring the LUN back; if the group moved: `pathmesh storage set ID base=…`",
+    "is that a snapshot, and the right LUN gone? then bring the LUN back; if the group moved, set the storage's `base` to the new LUN",
 )
 DUPLICATE_VG = STORAGES.code(
     "duplicate-vg",
     ERROR,
     "several volume groups have this name",
     "mehrere Volume-Gruppen haben diesen Namen",
-    "rename one of them: `vgrename UUID NAME`",
+    "List them with `vgs -o vg_name,vg_uuid,pv_name`, then give one of them a new name with vgrename",
 )
 LVM_FAILED = STORAGES.code(
     "lvm-failed",
     ERROR,
     "LVM failed",
     "LVM ist fehlgeschlagen",
-    "run `pvs` on this node: what does it complain of?",
+    "Run `pvs` to see the error",
 )
 LVM_GARBAGE = STORAGES.code(
     "lvm-garbage",
     ERROR,
     "LVM's answer cannot be read",
     "LVMs Antwort ist nicht lesbar",
-    "run `pvs --reportformat json` on this node: what does it say?",
+    "Run `pvs --reportformat json` and check its output",
 )
 LVM_NOT_ASKED = STORAGES.code(
     "lvm-not-asked",
@@ -211,7 +211,7 @@ PROXMOX_MISSING = PROXMOX.code(
     WARNING,
     "Proxmox VE wants this storage here, and this host does not find it on its LUN",
     "Proxmox VE will diese Storage hier, und dieser Host findet sie nicht auf ihrer LUN",
-    "see `pvesm status`; if it is not for this node, say so there: `pvesm set STORAGE --nodes …`",
+    "Check `pvesm status --storage STORAGE`. If the storage is not meant for this node, restrict its nodes in Proxmox VE",
 )
 PROXMOX_NO_SESSION = PROXMOX.code(
     "proxmox-no-session",

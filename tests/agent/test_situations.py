@@ -22,6 +22,7 @@ from agent.edits.writer import Expected
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
+from tests.agent.pasting import check_syntax, commands_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.thorough]
 
@@ -352,6 +353,8 @@ def check_faces(world: World, kind: str, name: str) -> None:
     screen = world.run("status")
     assert screen.splitlines()[0].split()[-1] == status["cluster_state"]
     assert all(f"{found['code']}: " in screen or found["code"] == "conflicts" for found in status["findings"])
+    for command in (command for found in status["findings"] for command in commands_in(found["hint"])):
+        check_syntax(command)
     if kind == MULTIPATH_MAP:
         [lun] = [lun for lun in status["luns"] if lun["wwid"] == name]
         shown = node.get(f"/v1/luns/{name}")

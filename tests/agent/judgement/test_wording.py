@@ -42,3 +42,8 @@ def test_a_command_uses_the_name_that_the_map_has_on_its_node(judged):
     [both] = in_brief(row.findings, str)
     assert both.instructions() == "Run `multipathd resize map mpath-n1` on n1. Do the same for the other nodes"
     assert both._replace(nodes=("n2",)).instructions() == "Run `multipathd resize map mpath-n2` on n2"
+
+
+def test_no_hint_lacks_its_arguments_while_a_map_recovers(judged):
+    row = judged({"n1": lun("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
+    assert [each.code for each in row.findings] == ["path-lost"]

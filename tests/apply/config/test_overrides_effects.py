@@ -77,7 +77,7 @@ defaults {
         (9, "no_path_retry '12' goes before that of the device in line 2", ""),
         (9, f"no_path_retry '12' does not hold for LUN {B} and 1 more LUNs: their own setting goes before", ""),
         (11, f"failback 'immediate' goes before 'manual' {section}", ""),
-        (14, "verbosity is an option of the configuration too", "pathmesh defaults set verbosity=…"),
+        (14, "verbosity is an option of the configuration too", "pathmesh defaults set verbosity=3"),
         (15, f"failback 'followover' goes before 'manual' {section}", ""),
     ]
     assert {p.severity for p in found(document, text, "overrides-winner")} == {Severity.INFO}

@@ -1,0 +1,94 @@
+"""Every command in the hint of a LUN's or a storage's problem works when it is pasted.
+
+The admin is on n1 and the problem is on n2. Commands of `pathmesh` run against a real agent, and those of multipathd against the
+simulated daemon of n2. Other programs would change this machine, so only their arguments and the named host are checked.
+"""
+
+import pytest
+from click.testing import CliRunner
+
+from agent.cli.root import root
+from agent.judgement.rows import judged_rows
+from agent.judgement.wording import in_brief
+from apply.cells.storage import PROXMOX_PREFIX
+from scripts.cluster.nodes import Cluster, running, wait_for
+from store.codes.host import DAEMON
+from store.codes.maps import ABSENT, FLAGS, MAPS, UNKNOWN
+from store.codes.storages import COPIED_LUN, PROXMOX, SESSION_MISSING, STORAGES
+from store.codes.table import matters
+from store.health.cells import MULTIPATH_MAP, STORAGE, Cell, pack
+from store.health.matrix import Expectation, Reporter, Sources
+from tests.agent.pasting import commands_in, parse
+
+pytestmark = pytest.mark.slow
+
+WWID = "3600140500000000a0000000000000001"
+LUN_FILE = f'[[lun]]\nwwid = "{WWID}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = 67108864\n' + "".join(
+    f'[[lun.path]]\ndev = "sd{letter}"\nhost_wwpn = "0x210000000000000{port}"\ntarget_wwpn = "0x500000000000000{port}"\n'
+    for port, letter in enumerate("ab", 1)
+)
+LUN_CODES = [code for chapter in (MAPS, ABSENT, UNKNOWN, FLAGS, DAEMON) for code in chapter.entries] + [COPIED_LUN]
+CASES = [(MULTIPATH_MAP, WWID, code) for code in LUN_CODES if not code.startswith("reporter-")]
+CASES += [(STORAGE, "vm", code) for code in STORAGES.entries] + [(STORAGE, "san", SESSION_MISSING)]
+CASES += [(STORAGE, f"{PROXMOX_PREFIX}guests", code) for code in PROXMOX.entries]
+DETAILS = {
+    MULTIPATH_MAP: {"alias": "pool", "better_group": 1, "left_out": ["sdb"]},
+    STORAGE: {"vg": "data", "luns": [WWID], "missing": ["10.0.0.1:3260"]},
+}
+NEEDS_LVM = {"create-vg", "deactivate"}
+"""These need real LVM, which the guest tests have. Here they are only parsed."""
+
+
+def run(node, *words):
+    result = CliRunner().invoke(root, ["--socket", str(node.socket), *words], prog_name="pathmesh")
+    assert result.exception is None or isinstance(result.exception, SystemExit), result.exception
+    return result
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory):
+    cluster = Cluster(tmp_path_factory.mktemp("hints"), 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0}})
+    for node in cluster.nodes:
+        node.luns.write_text(LUN_FILE)
+    with running(cluster):
+        first = cluster.nodes[0]
+        for command in (
+            f"lun add {WWID} --alias pool",
+            "storage add lvm vm vgname=data",
+            "storage add iscsi san target=iqn.2001-05.com.example:a portals=127.0.0.1",
+        ):
+            assert (result := run(first, *command.split())).exit_code == 0, result.output
+
+        def states():
+            return [cell["state"] for cell in first.get(f"/v1/luns/{WWID}")["nodes"].values()]
+
+        wait_for("the LUN is healthy on both nodes", lambda: states() == ["healthy", "healthy"])
+        yield {node.name: node for node in cluster.nodes}
+
+
+def hint_for(kind, name, code):
+    """Return the hint that users see when n2 reports this code."""
+    field = {"flags": [code]} if not matters(code) else {}
+    cells = {"n2": {name: pack(Cell(kind, name, "degraded", (code,), DETAILS[kind] | field))}}
+    [row] = judged_rows(kind, Sources(cells, {"n2": Reporter.FRESH}), {name: Expectation(frozenset({"n2"}), wanted=True)})
+    return next(each for each in in_brief(row.findings, str) if each.code == code).json()["hint"]
+
+
+@pytest.mark.parametrize(("kind", "name", "code"), CASES, ids=[f"{kind}-{code}" for kind, _, code in CASES])
+def test_the_commands_of_a_hint_work_as_pasted(nodes, kind, name, code):
+    hint = hint_for(kind, name, code)
+    for program, *words in commands_in(hint):
+        names_host = "on n2" in hint
+        if program == "pathmesh":
+            command = parse(words)
+            if command.name in NEEDS_LVM:
+                continue
+            is_write = any("--dry-run" in option.opts for option in command.params)
+            result = run(nodes["n2" if command.name in ("apply", "doctor") else "n1"], *words, *(["--dry-run"] if is_write else []))
+            assert result.exit_code == 0 or (command.name == "doctor" and result.exit_code == 1), (hint, result.output)
+            assert names_host or command.name not in ("apply", "doctor"), hint
+            assert "n2" in words or command.name not in ("accept", "maps"), hint
+        else:
+            assert names_host, hint
+            if program == "multipathd" and words[0] != "show":
+                assert nodes["n2"].ask_host(" ".join(words)).strip() == "ok", hint
