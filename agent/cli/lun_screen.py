@@ -58,6 +58,8 @@ def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[
             yield "node", node, "missing_path", str(path)
         for path in cell.get("failed_paths") or ():
             yield "node", node, "failed_path", str(path)
+        for path in cell.get("flapping_paths") or ():
+            yield "node", node, "flapping_path", str(path)
 
 
 def _facts(health: Mapping[str, Any]) -> list[str]:
@@ -77,7 +79,8 @@ def _facts(health: Mapping[str, Any]) -> list[str]:
 
 def _reasons(cell: Mapping[str, Any]) -> list[str]:
     lost = [f"lost {path}" for path in cell.get("missing_paths") or ()]
-    return [*(cell.get("reasons") or ()), *lost, *(f"failed {path}" for path in cell.get("failed_paths") or ())]
+    failed = [f"failed {path}" for path in cell.get("failed_paths") or ()]
+    return [*(cell.get("reasons") or ()), *lost, *failed, *(f"flapping {path}" for path in cell.get("flapping_paths") or ())]
 
 
 def _findings(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:

@@ -3,9 +3,13 @@
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 
+import msgspec
+
 from agent.judgement.maps import JudgedDetail
+from apply.health.classify import USABLE, PathClass
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.health.cells import MULTIPATH_MAP, CellView, PackedCell
+from store.health.detail import Detail
 from store.health.matrix import CellState
 from store.health.streams import Held, changed_keys
 
@@ -15,11 +19,25 @@ MOST_CELLS = 16
 Entries = Mapping[tuple[str, str], Held]
 
 
+class _PathClass(Detail, frozen=True):
+    id: str = ""
+    cls: str = msgspec.field(name="class", default="")
+
+
 class Gist(JudgedDetail, frozen=True):
-    """All of a map's detail that an event can follow from: what is judged, and which paths are expected and lacking."""
+    """All of a map's detail that an event can follow from: what is judged, and which paths are expected, lacking and failed."""
 
     missing_paths: Sequence[str] = []
     baseline: Sequence[str] = []
+    path_list: Sequence[_PathClass] = []
+
+    def failed_paths(self) -> list[str]:
+        """Return the identities of the paths that are present and have failed."""
+        return [path.id for path in self.path_list if path.cls == PathClass.FAILED and path.id]
+
+    def usable_paths(self) -> list[str]:
+        """Return the identities of the paths that can serve I/O."""
+        return [path.id for path in self.path_list if path.cls in USABLE]
 
 
 def _gist(cell: CellView) -> Gist:

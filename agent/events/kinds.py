@@ -87,9 +87,22 @@ KINDS: Mapping[str, EventKind] = {
         ),
         "count",
     ),
+    "path-failed": EventKind(
+        PATHS,
+        "a path on a node has failed: `node`, `wwid`, `paths` (the first identities), `count`",
+        "path failed",
+        "Pfad ausgefallen",
+        (
+            Said("LUN {wwid} on {node}: {count} paths failed: {paths}", "LUN {wwid} on {node}: the path {paths} failed"),
+            Said(
+                "LUN {wwid} auf {node}: {count} Pfade sind ausgefallen: {paths}", "LUN {wwid} auf {node}: der Pfad {paths} ist ausgefallen"
+            ),
+        ),
+        "count",
+    ),
     "path-back": EventKind(
         PATHS,
-        "it is there again: `node`, `wwid`, `paths`, `count`",
+        "a lost or failed path is back: `node`, `wwid`, `paths`, `count`",
         "path back",
         "Pfad zurück",
         (

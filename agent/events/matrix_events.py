@@ -63,6 +63,7 @@ class MatrixEvents:
         """One cell that may have moved, and what became of its paths."""
         kind, name, node = key
         quiet = self._unrest.comes_and_goes([key])
+        of_paths = [*path_events(was.cell if was else None, is_now.cell if is_now else None)] if kind == MULTIPATH_MAP else []
         if (_shown(was), _reasons(was)) != (_shown(is_now), _reasons(is_now)):
             passing = (_shown(was), _lasting(was)) == (_shown(is_now), _lasting(is_now))
             moved = Moved(not quiet) if passing else self._unrest.moved(key, SEVERITY[_shown(is_now)], now)
@@ -70,8 +71,11 @@ class MatrixEvents:
                 begins.append(key)
             if moved.told:
                 found["cell"].append(self._cell(kind, name, node, was, is_now))
-        if kind == MULTIPATH_MAP and not quiet:
-            for event in path_events(was.cell if was else None, is_now.cell if is_now else None):
+        # A path can flap next to a dead one without changing the cell's reasons. That must not fill the log either.
+        elif any(event.kind == "path-failed" for event in of_paths) and self._unrest.moved(key, SEVERITY[_shown(is_now)], now).begins:
+            begins.append(key)
+        if not quiet:
+            for event in of_paths:
                 found[event.kind].append(self._path(name, node, event))
 
     def _comes_and_goes(self, kind: str, name: str, before: Row | None, after: Row | None) -> bool:

@@ -8,9 +8,10 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from agent.events.gist import Gist
-from apply.cells.multipath_map import MapDetail
+from apply.cells.multipath_map import MapDetail, MapMeasures
 from store.errors import listed
 from store.health.cells import CellView
+from store.health.detail import read
 from store.health.matrix import CellState
 
 SHOWN = 8
@@ -34,7 +35,13 @@ def path_events(was: CellView | None, now: CellView | None) -> Iterator[PathEven
     known, learned = set(old.baseline), set(new.baseline)
     if lost:
         yield PathEvent("path-lost", f"lost {_named(lost)}", {"paths": lost[:SHOWN], "count": len(lost)})
-    there = [name for name in back if name in learned]
+    failed, no_longer_failed = _moved(old.failed_paths(), new.failed_paths())
+    if failed:
+        devices = read(now.measures, MapMeasures).devs
+        names = [f"{name} ({devices[name]})" if devices.get(name) else name for name in failed]
+        yield PathEvent("path-failed", f"{_named(names)} failed", {"paths": failed[:SHOWN], "count": len(failed)})
+    returned = learned.intersection(back).difference(failed)
+    there = sorted(returned.union(set(no_longer_failed).intersection(new.usable_paths())))
     if there:
         yield PathEvent("path-back", f"has {_named(there)} again", {"paths": there[:SHOWN], "count": len(there)})
     if known and known != learned:

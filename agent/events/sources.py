@@ -259,6 +259,7 @@ class EventSources:
         """Tell what reads otherwise in the matrix than when last looked."""
         found = self._matrix.look(time.monotonic())
         self._tell("path-lost", found["path-lost"])
+        self._tell("path-failed", found["path-failed"])
         self._tell("path-back", found["path-back"])
         self._tell("paths-expected", found["paths-expected"])
         self._tell("lun", found["lun"])

@@ -4,7 +4,7 @@ A LUN that two nodes know by one WWID and different serial numbers or products i
 Target names, portals and array names may differ: mirrored arrays show one LUN from both.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Annotated
 
@@ -18,15 +18,18 @@ from store.codes.finding import About, Finding
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     FEWER_THAN_PEERS,
+    FLAPPING,
     IO_HANGS,
     LUN_SHRUNK,
     MAP_NOT_RESIZED,
     MAP_READ_ONLY,
     MERGED_LUNS,
     PATH_FAILED,
+    PATH_MARGINAL,
     PATH_SIZES_DIFFER,
     SIZES_DIFFER,
 )
+from store.errors import listed
 from store.health.cells import CellView, PackedCell
 from store.health.detail import WHOLE, Detail
 from store.health.matrix import CellState, Expectation, Judged, RollUp, ShownCell, read_state
@@ -45,6 +48,8 @@ class JudgedDetail(Detail, frozen=True):
     products: Sequence[str] | UnsetType = UNSET
     size_bytes: int | None = None
     flags: Sequence[Code] = []
+    flapping_paths: Sequence[str] = []
+    formerly_marginal_paths: Sequence[str] = []
     health: str | UnsetType = UNSET
     used_by: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
 
@@ -83,6 +88,8 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
     cells.update({node: _worse(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(heard, cells)})
+    # Older versions report a flapping map as healthy while its paths are up.
+    cells.update({node: _worse(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
     found = cell_findings(About.LUN, wwid, cells, expectation, excluded, {node: each.flags for node, each in told.items()})
     if apart:
         found[MERGED_LUNS] = _about(found[MERGED_LUNS], f"data at risk: its nodes see different disks: {_disks(heard, apart)}")
@@ -92,7 +99,31 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
         found[IO_HANGS] = _given_up(found[IO_HANGS])
     if ALL_PATHS_FAILED in found and PATH_FAILED in found and set(found[PATH_FAILED].nodes) <= set(found[ALL_PATHS_FAILED].nodes):
         del found[PATH_FAILED]  # it is said already
-    return Judged(cells, tuple(found.values()), RollUp.FAILED if unsafe else used)
+    return Judged(cells, tuple(_with_path_names(found.values(), told)), RollUp.FAILED if unsafe else used)
+
+
+def _is_up_but_flapping(cell: ShownCell) -> bool:
+    return cell.state is CellState.HEALTHY and FLAPPING in cell.reasons
+
+
+def _with_path_names(findings: Iterable[Finding], details: Mapping[str, JudgedDetail]) -> Iterator[Finding]:
+    """Split the findings about unstable paths by node, and name the paths. They may be up now, so no other output points to them."""
+    for problem in findings:
+        if problem.code not in (FLAPPING, PATH_MARGINAL):
+            yield problem
+            continue
+        nodes_by_message: dict[str, list[str]] = {}
+        for node in problem.nodes:
+            detail = details.get(node, JudgedDetail())
+            paths = detail.flapping_paths if problem.code == FLAPPING else detail.formerly_marginal_paths
+            message = problem.message
+            if paths:
+                subject = f"path {paths[0]} is" if len(paths) == 1 else f"paths {listed(paths, 4)} are"
+                message = (
+                    f"{subject} flapping" if problem.code == FLAPPING else f"{subject} still in the recovery time after being marginal"
+                )
+            nodes_by_message.setdefault(message, []).append(node)
+        yield from (problem._replace(message=message, nodes=tuple(nodes)) for message, nodes in nodes_by_message.items())
 
 
 def _is_used(told: JudgedDetail) -> bool:
@@ -107,7 +138,11 @@ def _lost_use(shown: Mapping[str, ShownCell], excluded: Collection[str]) -> Roll
 
 def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -> bool:
     """Whether all nodes are well and tell the same disk, as of most LUNs: then there is nothing to judge."""
-    if not told or len(told) < len(shown) or not all(cell.state is CellState.HEALTHY for cell in shown.values()):
+    if (
+        not told
+        or len(told) < len(shown)
+        or any(cell.state is not CellState.HEALTHY or FLAPPING in cell.reasons for cell in shown.values())
+    ):
         return False
     first = next(iter(told.values()))
     return not any(

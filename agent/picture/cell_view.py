@@ -91,6 +91,8 @@ def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
             "flags": detail.flags,
             "acked": acceptance_json(detail.acked),
         }
+        if detail.flapping_paths:
+            document["flapping_paths"] = detail.flapping_paths
     else:
         document = {**{name: value for name, value in cell.detail.items() if name != APPLIED_CLOCK}, **document}
         if cell.kind == NVME_SUBSYSTEM:

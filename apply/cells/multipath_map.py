@@ -80,6 +80,9 @@ class MapDetail(Detail, frozen=True):
     redundancy: str = "none"
     paths: PathCounts = msgspec.field(default_factory=no_paths)
     missing_paths: Sequence[str] = []
+    flapping_paths: Sequence[str] | UnsetType = UNSET
+    formerly_marginal_paths: Sequence[str] | UnsetType = UNSET
+    """Paths whose marginal flag multipathd has cleared, and whose recovery time has not passed yet."""
     queueing: str = "none"
     flags: Sequence[Code] = []
     path_list: Sequence[ListedPath] = []

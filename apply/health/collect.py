@@ -17,7 +17,7 @@ from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model
 from apply.health.classify import PathMemory
 from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, to_keep
-from apply.health.holddown import Shown, as_shown, show
+from apply.health.holddown import Shown, as_shown, hold
 from apply.health.maps.derive import Derived, Memory, derive
 from apply.health.maps.outside import OutsidePaths
 from apply.health.maps.view import HostView
@@ -232,7 +232,7 @@ class HealthCollector:
             await self._remember(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
         self._nvme_memory = observed.memory
-        self._nvme_shown = {cell.id: show(self._nvme_shown.get(cell.id), cell.state, cell.reasons, view.now) for cell in observed.cells}
+        self._nvme_shown = {cell.id: hold(self._nvme_shown.get(cell.id), cell, view.now) for cell in observed.cells}
         return [as_shown(cell, self._nvme_shown[cell.id], view.wall) for cell in observed.cells]
 
     async def lost(self) -> bool:

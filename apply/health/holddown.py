@@ -10,55 +10,59 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
+from apply.health.path_history import DEFAULT_RECOVERY_SECONDS, PathHistory, record_poll
 from store.codes.entry import Code
-from store.codes.maps import FLAPPING, RECOVERING
+from store.codes.maps import FLAPPING, PATH_MARGINAL, RECOVERING
 from store.health.cells import Cell
 
 GOOD_POLLS = 2
-FLAP_SECONDS = 600.0
-FLAP_TRANSITIONS = 4
 
 RANK = {"absent": 0, "healthy": 1, "unexpected": 1, "pending": 2, "unknown": 3, "degraded": 4, "missing": 5, "failed": 6}
 _BAD = frozenset({"degraded", "missing", "failed"})
+_UNOBSERVED = frozenset({"unknown", "pending"})
+"""States that give no evidence about the paths."""
 
 
 class Shown(Struct, frozen=True):
     """What is shown of one map, and the memory behind it.
 
-    `found` is the state of the last poll; `good` counts the polls in a row that were better than what is shown; `changes` are the
-    monotonic seconds of the last transitions between polls; `last` is what the last poll told that could see the map, and `seen` the detail
-    that it was made from.
+    `good` counts the polls in a row that were better than what is shown; `history` is the recent history of its paths; `last` is what
+    the last poll told that could see the map, and `seen` the detail that it was made from.
     """
 
     state: str
     reasons: tuple[Code, ...]
-    found: str
     good: int = 0
-    changes: tuple[float, ...] = ()
+    history: PathHistory = PathHistory()
     last: Mapping[str, Any] = {}
     seen: Mapping[str, Any] | None = None
 
-    @property
-    def flapping(self) -> bool:
-        """Whether the state changed too often lately to believe any single change."""
-        return len(self.changes) >= FLAP_TRANSITIONS
 
-
-def show(before: Shown | None, state: str, reasons: tuple[Code, ...], now: float) -> Shown:
+def show(before: Shown | None, state: str, reasons: tuple[Code, ...]) -> Shown:
     """What to show after a poll that found `state`."""
     if before is None:
-        return Shown(state, reasons, state)
-    none_ends = not before.changes or now - before.changes[0] < FLAP_SECONDS
-    if before.state == before.found == state and before.reasons == reasons and none_ends:
+        return Shown(state, reasons)
+    if before.state == state and before.reasons == reasons and not before.good:
         return before
-    changes = tuple(at for at in before.changes if now - at < FLAP_SECONDS)
-    if state != before.found and "unknown" not in (state, before.found):
-        changes = (*changes, now)[-2 * FLAP_TRANSITIONS :]
-    if before.state not in _BAD or state == "unknown" or RANK[state] >= RANK[before.state]:
-        return replace(before, state=state, reasons=reasons, found=state, good=0, changes=changes)
-    if before.good + 1 >= GOOD_POLLS:
-        return replace(before, state=state, reasons=reasons, found=state, good=0, changes=changes)
-    return replace(before, found=state, good=before.good + 1, changes=changes)
+    if before.state not in _BAD or state == "unknown" or RANK[state] >= RANK[before.state] or before.good + 1 >= GOOD_POLLS:
+        return replace(before, state=state, reasons=reasons, good=0)
+    return replace(before, good=before.good + 1)
+
+
+def hold(
+    before: Shown | None,
+    cell: Cell,
+    now: float,
+    marginal: frozenset[str] = frozenset(),
+    recovery_seconds: float = DEFAULT_RECOVERY_SECONDS,
+) -> Shown:
+    """Return what to show after a poll that produced `cell`, and record the state of its paths. See `record_poll` for the arguments."""
+    shown = show(before, cell.state, cell.reasons)
+    if cell.state in _UNOBSERVED:
+        return shown
+    classes = {path["id"]: path["class"] for path in cell.detail.get("path_list", ())}
+    history = record_poll(shown.history, classes, now, marginal, recovery_seconds)
+    return shown if history is shown.history else replace(shown, history=history)
 
 
 def as_shown(cell: Cell, shown: Shown, wall: float) -> Cell:
@@ -66,6 +70,21 @@ def as_shown(cell: Cell, shown: Shown, wall: float) -> Cell:
     detail.
     """
     reasons = shown.reasons if shown.state == cell.state else (*shown.reasons, RECOVERING)
-    if shown.flapping:
-        reasons = (*reasons, FLAPPING)
-    return Cell(cell.kind, cell.id, shown.state, reasons, cell.detail, cell.measures, wall)
+    return with_history(Cell(cell.kind, cell.id, shown.state, reasons, cell.detail, cell.measures, wall), shown.history)
+
+
+def with_history(cell: Cell, history: PathHistory) -> Cell:
+    """Return the cell with its flapping and formerly marginal paths. Such a path degrades the map even while the path is up."""
+    if cell.state in _UNOBSERVED or not (history.flapping_until or history.marginal_until):
+        return cell
+    reasons, detail = list(cell.reasons), dict(cell.detail)
+    if history.marginal_until:
+        reasons.append(PATH_MARGINAL)
+        detail["formerly_marginal_paths"] = sorted(history.marginal_until)
+    if history.flapping_until:
+        reasons.append(FLAPPING)
+        detail["flapping_paths"] = sorted(history.flapping_until)
+    if detail.get("health") == "healthy":
+        detail["health"] = "degraded"
+    state = "degraded" if cell.state == "healthy" else cell.state
+    return replace(cell, state=state, reasons=tuple(dict.fromkeys(reasons)), detail=detail)

@@ -48,6 +48,11 @@ class MapView:
         """The highest priority of the paths that serve I/O; 0 if none has one."""
         return max([view.path.pri for view in self.paths if view.cls in SERVING], default=0)
 
+    @property
+    def marginal(self) -> frozenset[str]:
+        """The identities of the paths that multipathd flags as marginal, whether or not they are usable."""
+        return frozenset({view.id for view in self.paths if view.path.marginal_st == "marginal"})
+
     def count(self, *classes: PathClass) -> int:
         """How many paths are of one of `classes`."""
         return sum(1 for view in self.paths if view.cls in classes)

@@ -35,8 +35,8 @@ PATH_SUSPECT = MAPS.code(
 PATH_MARGINAL = MAPS.code(
     "path-marginal",
     WARNING,
-    "a path works with errors, so multipathd avoids it",
-    "ein Pfad arbeitet mit Fehlern, multipathd meidet ihn",
+    "multipathd has marked a path as marginal because of errors, now or within the path's recovery time",
+    "multipathd hat einen Pfad wegen Fehlern als marginal markiert, jetzt oder innerhalb seiner Erholungszeit",
     "look at the cable, the optics and the switch's port",
 )
 PATH_PHANTOM = MAPS.code(
@@ -210,9 +210,9 @@ RECOVERING = MAPS.code(
 FLAPPING = MAPS.code(
     "flapping",
     WARNING,
-    "it changes again and again",
-    "wechselt immer wieder",
-    "look for the part that comes and goes: a cable, a port, the network",
+    "a path is flapping: it has failed at least three times within ten minutes",
+    "ein Pfad ist instabil: er ist innerhalb von zehn Minuten mindestens dreimal ausgefallen",
+    "Check the cable, the optics and the ports of this path. The warning ends after ten minutes without a failure",
 )
 
 ABSENT = Chapter("Reasons: there is no map")

@@ -189,6 +189,7 @@ SAMPLES: dict[str, dict[str, Any]] = {
     "flapping": {"node": "n2", "ids": [LUN_A], "count": 1},
     "settled": {"node": "n2", "ids": [LUN_A, LUN_B], "count": 9},
     "path-lost": {"node": "n2", "wwid": LUN_B, "paths": ["a", "b", "c", "d", "e"], "count": 7},
+    "path-failed": {"node": "n2", "wwid": LUN_B, "paths": ["a"], "count": 1},
     "path-back": {"node": "n2", "wwid": LUN_B, "paths": ["a"], "count": 1},
     "paths-expected": {"node": "n2", "wwid": LUN_B, "before": 2, "after": 4, "expected_source": "learned"},
     "node": {"node": "n2", "before": "online", "after": "offline"},

@@ -14,12 +14,13 @@ from msgspec.structs import replace
 
 from apply.health.classify import PathMemory, is_at_rest
 from apply.health.expected import Baseline, agree, expire, forget, observe, prefer, rest
-from apply.health.holddown import FLAP_SECONDS, Shown, as_shown, show
+from apply.health.holddown import Shown, as_shown, hold, show, with_history
 from apply.health.maps.absent import absent_cell, unknown_cell
 from apply.health.maps.disk import Disk, look
 from apply.health.maps.present import present_cell
 from apply.health.maps.view import HostView
 from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
+from apply.health.path_history import recovery_time
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED
 from store.document import beyond, differing
 from store.health.cells import Cell
@@ -47,7 +48,7 @@ class Rest(NamedTuple):
 
     A map of which that poll changed nothing is at rest, all others are `restless`. Nor does a later poll with the same grounds change it,
     until something is due. `timed` has those for which something will be: since when (unix seconds) a path waits to be learned, and when
-    (monotonic) the oldest change was that counts towards flapping; each is infinite if there is none.
+    (monotonic) the next entry of its path history expires; each is infinite if there is none.
     """
 
     grounds: Sequence[Mapping[str, object]] = ()
@@ -61,9 +62,7 @@ class Rest(NamedTuple):
         if view.wall < self.wall:
             return wwids
         window = view.model.settings.learn_window_seconds
-        due = {
-            wwid for wwid, (waiting, changed) in self.timed.items() if view.wall - waiting >= window or view.now - changed >= FLAP_SECONDS
-        }
+        due = {wwid for wwid, (waiting, expiry) in self.timed.items() if view.wall - waiting >= window or view.now >= expiry}
         due.update(self.restless, *map(differing, self.grounds, grounds))
         if list(self.cells) != wwids:
             due.update(set(wwids).difference(self.cells))
@@ -118,11 +117,11 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
     absent = view.expected_here(beyond(view.expected, seen.maps)) | view.topology.unreadable.difference(seen.maps)
     for wwid in sorted(absent):
         cell = absent_cell(view, view.topology, wwid, learned.get(wwid, Baseline()), memory.shown.get(wwid), busy_since)
-        shown[wwid] = _held(memory.shown.get(wwid), cell, view.now)
+        shown[wwid] = _held(view, memory.shown.get(wwid), cell)
         cells.append(as_shown(cell, shown[wwid], view.wall))
     if not view.topology.complete:
         for wwid in sorted(memory.shown.keys() - shown.keys()):
-            shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,), view.now)
+            shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,))
             cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid]))
     if len(cells) > len(present):
         cells.sort(key=attrgetter("id"))
@@ -150,13 +149,14 @@ def _present(
         else:
             disks.pop(wwid, None)
         told[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), told.get(wwid))
-        shown[wwid] = _held(shown.get(wwid), told[wwid].cell, view.now)
+        shown[wwid] = _held(view, shown.get(wwid), told[wwid].cell, maps[wwid].marginal)
         cells[wwid] = as_shown(told[wwid].cell, shown[wwid], wall)
         same = baseline is before and shown[wwid] is memory.shown.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
         if not same or baseline.absent:  # whose hours are counted
             restless.add(wwid)
-        if baseline.candidates or shown[wwid].changes:
-            timed[wwid] = (min(baseline.candidates.values(), default=inf), min(shown[wwid].changes, default=inf))
+        expiry = shown[wwid].history.next_expiry
+        if baseline.candidates or expiry < inf:
+            timed[wwid] = (min(baseline.candidates.values(), default=inf), expiry)
         else:
             timed.pop(wwid, None)
     cells = _only(cells, wwids)
@@ -174,7 +174,7 @@ def _nothing_known(view: HostView, memory: Memory, baselines: Mapping[str, Basel
     """Every map that was known or is expected reads unknown; path memory is kept, for the daemon may be back in a moment."""
     code = view.failure or DAEMON_DOWN
     known = view.expected_here(view.expected) | (memory.shown.keys() or _learned_here(view, baselines))
-    shown = {wwid: show(memory.shown.get(wwid), "unknown", (code,), view.now) for wwid in sorted(known)}
+    shown = {wwid: show(memory.shown.get(wwid), "unknown", (code,)) for wwid in sorted(known)}
     since = None if code in _ABSENT_DAEMON else memory.busy_since  # one that is started anew has its time anew
     cells = [unknown_cell(view, wwid, code, found) for wwid, found in shown.items()]
     return Derived(cells, replace(memory, shown=shown, busy_since=since), baselines)
@@ -219,8 +219,10 @@ def _busy_since(view: HostView, before: float | None) -> float | None:
     return view.now if before is None else before
 
 
-def _held(before: Shown | None, cell: Cell, now: float) -> Shown:
-    shown = show(before, cell.state, cell.reasons, now)
+def _held(view: HostView, before: Shown | None, cell: Cell, marginal: frozenset[str] = frozenset()) -> Shown:
+    lun = view.model.luns.get(cell.id)
+    shown = hold(before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults))
     if cell.state == "unknown" or (shown is before and shown.seen is cell.detail):
         return shown
-    return replace(shown, last={"state": shown.state, "reasons": list(shown.reasons), **cell.detail}, seen=cell.detail)
+    last = with_history(replace(cell, state=shown.state, reasons=shown.reasons), shown.history)
+    return replace(shown, last={"state": last.state, "reasons": list(last.reasons), **last.detail}, seen=cell.detail)

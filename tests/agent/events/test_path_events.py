@@ -49,3 +49,16 @@ def test_very_many_paths_are_counted() -> None:
     [found] = path_events(cell(names), cell(names, names, "missing"))
     assert found.more == {"paths": names[:8], "count": 20}
     assert found.what.endswith(" and 12 more")
+
+
+def with_paths(first: str, second: str) -> Cell:
+    detail = {"baseline": [A, B], "path_list": [{"id": A, "class": first}, {"id": B, "class": second}]}
+    return Cell(MULTIPATH_MAP, "361", "degraded", (), detail, {"devs": {A: "sda", B: "sdb"}})
+
+
+def test_a_failed_path_is_named_with_its_device_and_so_is_its_return() -> None:
+    up, down = with_paths("active", "active"), with_paths("active", "failed")
+    assert told(up, down) == [("path-failed", f"the path {B} (sdb) failed")]
+    assert told(down, with_paths("failed", "failed")) == [("path-failed", f"the path {A} (sda) failed")]
+    assert told(down, up) == [("path-back", f"has the path {B} again")]
+    assert told(down, with_paths("active", "suspect")) == []

@@ -158,3 +158,22 @@ def test_an_unconfigured_read_only_map_matters_only_if_it_is_in_use(judged, used
     unconfigured = {"health": "healthy", "used_by": used_by}
     row = judged({"n1": seen("unexpected", read_only=False, **unconfigured), "n2": seen("unexpected", read_only=True, **unconfigured)})
     assert [each.code for each in row.findings] == codes
+
+
+def test_each_node_is_listed_with_its_own_flapping_paths(judged: Any) -> None:
+    cells = {
+        "n1": seen("degraded", "flapping", flapping_paths=["fc:a>x"]),
+        "n2": seen("degraded", "flapping", flapping_paths=["fc:b>x", "fc:b>y"]),
+        "n3": seen("degraded", "path-marginal", formerly_marginal_paths=["fc:c>x"]),
+    }
+    assert [(each.nodes, each.message) for each in judged(cells, expected=cells).findings] == [
+        (("n3",), "path fc:c>x is still in the recovery time after being marginal"),
+        (("n1",), "path fc:a>x is flapping"),
+        (("n2",), "paths fc:b>x, fc:b>y are flapping"),
+    ]
+
+
+def test_flapping_that_an_older_version_reports_as_healthy_is_a_warning(judged: Any) -> None:
+    row = judged({"n1": seen("healthy", "flapping"), "n2": seen()}, expected=("n1", "n2"))
+    assert row.state is RollUp.DEGRADED
+    assert [(each.code, each.severity, each.nodes) for each in row.findings] == [("flapping", Severity.WARNING, ("n1",))]

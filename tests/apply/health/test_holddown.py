@@ -1,17 +1,17 @@
-"""Worse at once, better after two polls, flapping flagged."""
+"""Worse at once, better after two polls."""
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.health.holddown import FLAP_SECONDS, RANK, Shown, show
+from apply.health.holddown import RANK, Shown, show
 
 
-def play(*states: str, step: float = 10.0) -> list[Shown]:
+def play(*states: str) -> list[Shown]:
     shown: Shown | None = None
     result = []
-    for n, state in enumerate(states):
-        shown = show(shown, state, (f"why-{state}",) if state != "healthy" else (), n * step)
+    for state in states:
+        shown = show(shown, state, (f"why-{state}",) if state != "healthy" else ())
         result.append(shown)
     return result
 
@@ -39,20 +39,7 @@ def test_reasons_follow_the_shown_state() -> None:
     assert [shown.reasons for shown in play("degraded", "healthy", "healthy")] == [("why-degraded",), ("why-degraded",), ()]
 
 
-def test_flapping() -> None:
-    polls = play("healthy", "degraded", "healthy", "degraded", "healthy")
-    assert [shown.flapping for shown in polls] == [False, False, False, False, True]
-    quiet = show(polls[-1], "healthy", (), 40.0 + FLAP_SECONDS)
-    assert not quiet.flapping
-
-
-def test_not_knowing_is_no_transition() -> None:
-    assert play(*["healthy", "unknown"] * 6)[-1].changes == ()
-
-
 @given(st.lists(st.sampled_from(sorted(RANK)), min_size=1, max_size=30))
 def test_worsening_is_never_held_back(states: list[str]) -> None:
     for state, shown in zip(states, play(*states), strict=True):
         assert shown.state == "unknown" or RANK[shown.state] >= RANK[state]
-        assert shown.found == state
-        assert len(shown.changes) <= 8

@@ -58,7 +58,8 @@ function names(type, id, nameOf) {
 /** The state whose look an event has. */
 export function lookOf({ kind, after, states, flapping }) {
   if (kind === "cells") return Object.keys(states ?? {})[0] ?? "unknown";
-  return { "path-lost": "lost", "path-back": "healthy", "conflict-opened": "degraded", "conflict-changed": "degraded", "late-edit": "degraded",
+  return { "path-lost": "lost", "path-failed": "degraded", "path-back": "healthy",
+    "conflict-opened": "degraded", "conflict-changed": "degraded", "late-edit": "degraded",
     alarm: "failed", more: "unknown", flapping: "suspect", settled: "healthy", "node-flapping": flapping ? "suspect" : "online", "member-left": "left", "member-retired": "retired", "member-joined": "online" }[kind]
     ?? (["cell", "lun", "apply", "node"].includes(kind) ? after : null) ?? "none";
 }

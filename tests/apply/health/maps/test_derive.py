@@ -76,7 +76,7 @@ def test_the_captured_life_of_a_map() -> None:
         ("degraded", ("path-failed", "single-path", "recovering")),
         ("healthy", ()),
         ("degraded", ("path-lost", "single-path")),
-        ("failed", ("path-failed", "all-paths-failed", "flapping")),
+        ("failed", ("path-failed", "all-paths-failed")),
     ]
     assert cell(derived[4]).detail["missing_paths"] == ["other:->-,0:0:1#2"]
 

@@ -121,7 +121,8 @@ def test_each_single_change_reaches_a_map_at_rest() -> None:
         [{"model": MODELS[3]}, {"maps": MAPS[7]}, {"seconds": 700.0}, {"seconds": 1.0}],  # one waits to be forgotten
         [{"model": MODELS[-1], "maps": MAPS[6]}],
         [{"maps": MAPS[5]}],  # it is suspended
-        [{"maps": MAPS[n]} for n in (1, 3, 1, 3, 1)],  # it flaps
+        [{"maps": MAPS[n]} for n in (1, 3, 1, 3, 1, 3, 1)],  # it flaps
+        [{"maps": [a_map(fc("sda"), fc("sdb", marginal_st="marginal"))]}, {"maps": MAPS[1]}],
     ]
     for past, (name, values) in itertools.product(pasts, CHANGES.items()):
         for value in values:
