@@ -233,7 +233,7 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
 
         def alarmed(alarm: Alarm) -> None:
             told.tell()
-            alarms.raise_alarm(alarm.code, alarm.message)
+            alarms.raise_alarm(alarm.code, alarm.message, alarm.hint)
             sources.alarmed(alarm)
 
         def reserved() -> bool:

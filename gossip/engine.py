@@ -57,6 +57,7 @@ from gossip.wire.messages import Declined, Delta, Digest, Early, Hello, Ping, Po
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.cluster import CLONE, CONFIG_BEHIND, RETIRED
 from store.codes.files import CLONED
+from store.codes.table import advice
 from store.codes.trust import KEY_REPLACED, SLOWED
 from store.health.matrix import Reporter
 from store.health.streams import HealthStream, OwnStream
@@ -535,7 +536,7 @@ class Engine:
             slowed = peer.registered in self._allowances.slowed
             offered = self._intake.offer(delta.edits, partial(self._allowances.lets, self.replica, peer.registered, now_ms))
             if not slowed and peer.registered in self._allowances.slowed:
-                self._state.alarm(SLOWED, f"{peer.name} writes more than its share: its edits wait")
+                self._state.alarm(SLOWED, f"{peer.name} writes more than its share: its edits wait", advice(SLOWED, NODE=peer.registered))
             self._state.twinned |= any(signed.edit.owner == self.identity.actor for signed in offered.twins)
             if offered.bad and not self.damaged:
                 self.mesh.misbehaved(peer, "messages_bad", f"{offered.bad} damaged or forged edits", now_ms)

@@ -198,10 +198,11 @@ class Rejected:
 
 @dataclass(frozen=True, slots=True)
 class Alarm:
-    """Something that an operator should know."""
+    """Something that an operator should know. Without a `hint`, that of the code table applies."""
 
     code: Code
     message: str
+    hint: str = ""
 
 
 Effect = Send | Commit | Rebase | SetEpoch | Publish | Connect | Disconnect | Remake | Accepted | Rejected | Alarm

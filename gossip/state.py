@@ -73,9 +73,9 @@ class State:
         if targets:
             self.effects.append(Send(targets, message))
 
-    def alarm(self, code: Code, message: str) -> None:
+    def alarm(self, code: Code, message: str, hint: str = "") -> None:
         """Ask for an operator's attention."""
-        self.effects.append(Alarm(code, message))
+        self.effects.append(Alarm(code, message, hint))
 
     def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), standing: Iterable[str] = ()) -> None:
         """Tell readers what moved."""

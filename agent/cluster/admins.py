@@ -18,5 +18,5 @@ def require_admin(engine: Engine, what: str) -> None:
     if me is None or not me.active or me.role is not Role.ADMIN:
         this = f"an {me.role}" if me is not None and me.active else "no member"
         found = admins(engine)
-        hint = f"do it on an admin node: {listed(found, 5)}" if found else f"there is none; {advice(NO_ADMIN)}"
+        hint = f"do it on an admin node: {listed(found, 5)}" if found else f"there is none. {advice(NO_ADMIN, NODE=engine.identity.name)}"
         raise PathmeshError(f"only a node with the role admin may {what}: this one is {this}", code="forbidden", hint=hint)

@@ -44,7 +44,10 @@ async def begin_anew(settings: Settings, *, as_it_is: bool, dry_run: bool) -> Be
                 "this node has no configuration that this version could take along", code="in-doubt", hint="see `pathmesh doctor`"
             )
         if not as_it_is and (doubt := _doubt(state)):
-            raise UsageError(f"{doubt}: the host could change", code="in-doubt", hint="look at `pathmesh config show`; then --as-it-is")
+            hint = (
+                f"Start the agent and review `pathmesh config show`. To continue anyway, run `pathmesh cluster anew --as-it-is` on {name}."
+            )
+            raise UsageError(f"{doubt}: the host could change", code="in-doubt", hint=hint)
         if not dry_run:
             await _begin(state, settings)
         sections = sum(in_document(key) and fold.value(key) is not None for key in fold)

@@ -91,7 +91,9 @@ class Departure:
             if member is None:
                 raise UnavailableError("this node is no member yet: nothing to leave", code=JOINING)
             if member.state is MemberState.RETIRED:
-                raise PathmeshError("this node was retired from the cluster", code=RETIRED, hint="stop its agent")
+                raise PathmeshError(
+                    "this node was retired from the cluster", code=RETIRED, hint=f"Run `systemctl disable --now pathmesh` on {name}."
+                )
             warnings, reason = self._warnings(), reason or f"{name} left"
             change = {MEMBER_PREFIX + name: member_value(msgspec.structs.replace(member, state=MemberState.LEFT))}
             if not self.left:  # what is refused then must not have cost this host anything
@@ -118,8 +120,8 @@ class Departure:
             raise UnavailableError(
                 f"this node has left, but no other member has heard of it within {time.monotonic() - begun:.0f} s",
                 code=LEAVE_UNHEARD,
-                hint="leave its agent running, it goes on telling; or on another node: "
-                f"pathmesh member retire {self._engine.identity.name}",
+                hint="leave its agent running, it goes on telling; or on an admin node: "
+                f"`pathmesh member retire {self._engine.identity.name}`",
             ) from None
 
     def _warnings(self) -> list[str]:

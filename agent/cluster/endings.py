@@ -41,9 +41,8 @@ class Endings:
         if member.state is MemberState.RETIRED and (not fells or _evicted(replica, member)):
             raise UsageError(f"{name} is retired already", code="exists")
         if name == self._engine.identity.name:
-            raise UsageError(
-                "a node cannot retire itself", code="not-self", hint="run it on another node, or take this one out: pathmesh leave"
-            )
+            hint = f"Run the command on another admin node, or run `pathmesh leave` on {name}."
+            raise UsageError("a node cannot retire itself", code="not-self", hint=hint)
         told = self.foresee(member) if evict else {}
         change = {MEMBER_PREFIX + name: ended_value(member, evicted=fells)}
         await self._writer.record(

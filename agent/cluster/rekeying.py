@@ -191,7 +191,9 @@ class Rekeying:
 
     def _require_level(self) -> None:
         if (present := self._engine.replica.fold.level) < level.TRUST:
-            hint = f"`pathmesh cluster level --raise {level.TRUST}`" if admins(self._engine) else "see `pathmesh cluster anew --help`"
+            hint = "see `pathmesh cluster anew --help`"
+            if found := admins(self._engine):
+                hint = f"Run `pathmesh cluster level --raise {level.TRUST}` on {found[0]}."
             raise UsageError(f"the cluster is at feature level {present}: this needs {level.TRUST}", code="level-too-low", hint=hint)
 
     def _heard(self, name: str) -> bool:
@@ -259,7 +261,7 @@ class Rekeying:
             raise UsageError(
                 f"{len(names)} of {len(members)} members are for it ({listed(names, 10)}): {majority(members)} must be",
                 code="too-few-votes",
-                hint=f"as root on the others: pathmesh member vote {self._birth.name}; a vote ends when the members or their keys change",
+                hint=f"as root on the others: `pathmesh member vote {self._birth.name}`; a vote ends when the members or their keys change",
             )
         await self.rotate(votes=votes, reason=reason, dry_run=dry_run)
         return names
@@ -274,7 +276,8 @@ class Rekeying:
         members = engine.replica.authors_copy().members_at(engine.replica.fold.clock)
         if majority(members) > len(members):
             message = "with fewer than three members nobody is made an admin: a cut cable would make one of every observer"
-            raise UsageError(message, code="too-few-members", hint="stop the agent, then `pathmesh cluster anew`")
+            hint = f"Run `systemctl stop pathmesh && pathmesh cluster anew` on {self._birth.name}."
+            raise UsageError(message, code="too-few-members", hint=hint)
         if not engine.caught_up:
             raise UsageError("this node has not caught up with the other members", code="too-few-heard", hint="see `pathmesh doctor`")
         return members
@@ -285,4 +288,8 @@ def _request(content: bytes) -> tuple[str, str, bytes]:
         name, curve_key, signing_key = msgspec.msgpack.decode(content, type=tuple[str, str, bytes])
         if is_curve_key(curve_key) and len(signing_key) == 32:
             return name, curve_key, signing_key
-    raise UsageError("the request names no keys", code="bad-text", hint="`pathmesh key status` shows it")
+    raise UsageError(
+        "the request names no keys",
+        code="bad-text",
+        hint="Run `pathmesh key status` on the node that has the new keys to show the request.",
+    )

@@ -26,7 +26,7 @@ def copy_refusal(name: str) -> PathmeshError:
     return PathmeshError(
         f"this host is a restored copy of {name} and has found the original running, so it is read-only and stays disconnected",
         code=CLONED,
-        hint=f"Make changes on the original. If the original is gone permanently, run `{TAKE_OVER}` on this host.",
+        hint=f"Make changes on {name}'s original host. If that is gone permanently, run `{TAKE_OVER}` on this host.",
     )
 
 

@@ -29,7 +29,7 @@ def not_a_member(settings: Settings) -> UsageError:
     return UsageError(
         f"{settings.node.state_dir}: this node belongs to no cluster yet",
         code=NOT_A_MEMBER,
-        hint="start one with `pathmesh init`, or enter one with `pathmesh join -`",
+        hint="start one with `pathmesh init` on this host, or enter one with `pathmesh join -`",
     )
 
 

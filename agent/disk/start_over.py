@@ -11,7 +11,7 @@ def set_aside(node: NodeSettings) -> str:
     return f'`systemctl stop pathmesh && mv {places} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
 
 
-def join_again(node: NodeSettings, name: str | None) -> str:
-    """Return the steps that let this host join again. If `name` is None, the admin has to choose another name."""
-    join = f"`pathmesh join - --name {shlex.quote(name)}`" if name else "`pathmesh join -` with another name in `--name`"
-    return f"run {set_aside(node)} on this host, then {join}, and paste a token from `pathmesh token create` on an admin node"
+def join_again(node: NodeSettings, name: str, *, rename: bool = False) -> str:
+    """Return the steps that let this host join again. With `rename`, the admin has to choose another name."""
+    join = "`pathmesh join -` with another name in `--name`" if rename else f"`pathmesh join - --name {shlex.quote(name)}`"
+    return f"run {set_aside(node)} on {name} (this host), then {join}, and paste a token from `pathmesh token create` on an admin node"

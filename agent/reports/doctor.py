@@ -31,6 +31,7 @@ from store.codes.finding import About, Finding, finding
 from store.codes.host import CLOCK_SKEW
 from store.codes.maps import FLAPPING, LUN_SHRUNK, MERGED_LUNS
 from store.codes.settings import RECHECK_WWID_OFF
+from store.codes.table import advice
 from store.errors import PathmeshError, UsageError, listed
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
 from store.replica.clocks import covers
@@ -100,7 +101,7 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
         what = "a host has tried to connect with keys that this member has replaced, so it was probably restored from an older backup"
         hint = (
             f"Run `pathmesh doctor` on {peer.name} for the next steps. If {peer.name} has a new address, "
-            f"first name that address with `pathmesh member find` on {node.birth.name}."
+            f"first run `pathmesh member find {peer.name} ADDRESS` on {node.birth.name}."
         )
     elif unheard and unreached:
         what = f"neither heard nor reached {since}"
@@ -117,21 +118,21 @@ def _not_connected(node: Node, peer: Peer, severity: Severity | None, now: int) 
 def _key_advice(node: Node, peer: Peer, age_ms: int | None) -> str:
     """Return the sentences to add to a hint if a key change can explain why a peer is unreachable."""
     name, engine = node.birth.name, node.runner.engine
-    me, advice = engine.member, ""
+    me, added = engine.member, ""
     if me is None:
-        return advice
+        return added
     changed_keys = me.actor == successor_actor(name, me.signing_key, me.curve_key)
     if changed_keys and not covers(engine.clock_of(peer.name) or {}, engine.replica.authors[me.actor][0].by):
-        advice += f" If it missed this node's key change and has moved, name its address with `pathmesh member find` on {name}."
+        added += f" If it missed this node's key change and has moved, run `pathmesh member find {peer.name} ADDRESS` on {name}."
     if age_ms is not None:
-        return advice
+        return added
     address = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
     if me.endpoint != address:
         find = shlex.join(["pathmesh", "member", "find", name, address])
-        advice += f" If keys were changed while this node was away, run `{find}` on {peer.name}."
+        added += f" If keys were changed while this node was away, run `{find}` on {peer.name}."
     if engine.identity.restored:
-        advice += " If keys were changed after this node's backup was made, restore a newer backup or let this node join again."
-    return advice
+        added += " If keys were changed after this node's backup was made, restore a newer backup or let this node join again."
+    return added
 
 
 def _storage(node: Node) -> Iterator[Finding]:
@@ -159,7 +160,7 @@ def _settings(node: Node) -> Iterator[Finding]:
     now = advertised(node.settings.gossip.listen, node.settings.gossip.advertise)
     if member.active and member.endpoint != now:
         message = f"the cluster reaches this node at {member.endpoint}, but it is set to be reached at {now}: nothing may arrive here"
-        yield finding(ENDPOINT_DIFFERS, message)
+        yield finding(ENDPOINT_DIFFERS, message, advice(ENDPOINT_DIFFERS, NODE=member.name, ADDRESS=now))
     others = [m.name for m in node.runner.engine.replica.registry.active if m.name != member.name and not _is_loopback(m.endpoint)]
     if others and _is_loopback(member.endpoint):
         message = f"this node is registered at {member.endpoint}, where no other host can reach it; {_named(others)} are elsewhere"

@@ -66,7 +66,7 @@ def _membership(node: Node) -> Iterator[Finding]:
     if (fault := node.runner.refusal()) is not None:
         yield finding(Code(fault.code), fault.message, fault.hint)
     elif engine.name_taken:
-        hint = f"To join again, {join_again(node.settings.node, None)}."
+        hint = f"To join again, {join_again(node.settings.node, name, rename=True)}."
         yield finding(NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only", hint)
     elif member is None:
         yield finding(JOINING)
@@ -84,7 +84,7 @@ def _trust(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.damaged:
         yield finding(EDITS_DAMAGED, f"{TABLE[EDITS_DAMAGED].words}: {_named([short(dot) for dot in engine.damaged])}")
-    if engine.member is None or not engine.member.active:
+    if (member := engine.member) is None or not member.active:
         return
     if held := engine.replica.unconfirmed_keys:
         yield finding(EDITS_FELL, f"{TABLE[EDITS_FELL].words}: {_named(held)}")
@@ -93,8 +93,8 @@ def _trust(node: Node) -> Iterator[Finding]:
             SPLIT, f"this node and {_named(engine.other_sides)} have retired each other, and both go on: two clusters, one storage"
         )
     if not admins(engine):
-        yield finding(NO_ADMIN)
-    yield from _names_alike(member.name for member in engine.replica.registry.active)
+        yield finding(NO_ADMIN, hint=advice(NO_ADMIN, NODE=member.name))
+    yield from _names_alike(other.name for other in engine.replica.registry.active)
 
 
 def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
@@ -112,7 +112,7 @@ def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
 def _identity(node: Node) -> Iterator[Finding]:
     continuity = node.runner.engine.continuity
     if continuity is Continuity.CLONED:
-        hint = f"Stop one of the two. To give this copy an identity of its own, {join_again(node.settings.node, None)}."
+        hint = f"Stop one of the two. To keep this copy, {join_again(node.settings.node, node.birth.name, rename=True)}."
         yield finding(CLONED, hint=hint)
     elif continuity is Continuity.RESTORED and not _left(node) and not _why_restored(node):
         yield finding(RESTORED)

@@ -29,14 +29,14 @@ _ATTEMPT_EVENTS = (
     | zmq.EVENT_HANDSHAKE_FAILED_PROTOCOL
     | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
 )
-_NEW_TOKEN = "make a new one on a node of the cluster: pathmesh token create"
+_NEW_TOKEN = "make a new one on an admin node: `pathmesh token create`"
 _HINTS: dict[str, str] = {
     TokenCode.EXPIRED: _NEW_TOKEN,
     TokenCode.USED: _NEW_TOKEN,
     TokenCode.REVOKED: _NEW_TOKEN,
     TokenCode.UNKNOWN: f"a token is known only by the node that made it, until a day after it expired; {_NEW_TOKEN}",
-    JoinCode.NAME_TAKEN: "if this host was installed anew: `pathmesh member retire NAME` on an admin node, then join; else use --name",
-    JoinCode.CLUSTER_FULL: "retire members that are gone for good: pathmesh member retire NAME",
+    JoinCode.NAME_TAKEN: "If this host was reinstalled, retire the old member on an admin node and join again. Otherwise use --name.",
+    JoinCode.CLUSTER_FULL: "Run `pathmesh member ls` on an admin node, and retire the members that are gone permanently.",
     JoinCode.VERSION_MISMATCH: "run the same version of pathmesh on both nodes",
 }
 

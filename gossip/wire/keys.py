@@ -5,6 +5,7 @@ holds the public half beside the secret one, so that an administrator can read i
 """
 
 import hashlib
+import shlex
 import stat
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -159,7 +160,7 @@ def _check_mode(path: Path, wanted: int) -> None:
         raise UsageError(
             f"{path}: mode {mode:04o} gives others access to secret keys",
             code=KEY_MODE,
-            hint=f"chmod {wanted:o} {path}",
+            hint=f"chmod {wanted:o} {shlex.quote(str(path))}",
         )
 
 
@@ -209,7 +210,7 @@ def _parse_signing(path: Path, content: bytes) -> tuple[bytes, bytes]:
 
 
 def _missing(path: Path) -> UsageError:
-    return UsageError(f"{path}: missing", code=KEY_MISSING, hint="run 'pathmesh init' or 'pathmesh join -' first")
+    return UsageError(f"{path}: missing", code=KEY_MISSING, hint="run `pathmesh init` or `pathmesh join -` on this host first")
 
 
 def _unreadable(path: Path, error: OSError) -> UsageError:

@@ -22,21 +22,21 @@ LEFT = MEMBERSHIP.code(
     WARNING,
     "this node has left the cluster: it is read-only, and its host stays as it is",
     "dieser Knoten ist aus dem Cluster ausgetreten: er kann nur lesen, und sein Host bleibt, wie er ist",
-    "`pathmesh leave --purge` takes the configuration off; to join again move its state and keys away, then `pathmesh join -`",
+    "To remove the configuration from the host, run `pathmesh leave --purge` on that node. `pathmesh doctor` shows how to join again",
 )
 RETIRED = MEMBERSHIP.code(
     "retired",
     ERROR,
     "this node was retired from the cluster: it is read-only",
     "dieser Knoten wurde aus dem Cluster entlassen: er kann nur lesen",
-    "stop its agent, or join it anew",
+    "Stop the agent, or let the node join again. `pathmesh doctor` on that node lists the commands",
 )
 NAME_TAKEN = MEMBERSHIP.code(
     "name-taken",
     ERROR,
     "another node holds this node's name: this one is read-only",
     "ein anderer Knoten hat den Namen dieses Knotens: dieser kann nur lesen",
-    "join anew under another name: move its state and keys away, then `pathmesh join - --name NAME`",
+    "Let this node join again under another name. `pathmesh doctor` on that node lists the commands",
 )
 MEMBER_FORGOTTEN = MEMBERSHIP.code(
     "member-forgotten",
@@ -50,7 +50,7 @@ CONFLICTS = MEMBERSHIP.code(
     WARNING,
     "entries of the configuration were changed on both sides",
     "Einträge der Konfiguration wurden auf beiden Seiten geändert",
-    "`pathmesh conflicts`, then `pathmesh resolve`",
+    "Run `pathmesh conflicts` to compare the versions, then resolve each conflict",
 )
 CONFIG_BEHIND = MEMBERSHIP.code(
     "config-behind",
@@ -85,7 +85,7 @@ FLOOR_BLOCKED = MEMBERSHIP.code(
     WARNING,
     "a member that is away keeps the log of edits from shrinking",
     "ein Mitglied, das fehlt, hält das Protokoll der Änderungen vom Schrumpfen ab",
-    "bring it back; or retire it if it is gone for good: `pathmesh member retire NODE`",
+    "Bring the member back. If it is gone permanently, run `pathmesh member retire NODE` on an admin node",
 )
 NOT_CONNECTED = MEMBERSHIP.code(
     "not-connected",
@@ -106,15 +106,15 @@ ENDPOINT_DIFFERS = MEMBERSHIP.code(
     WARNING,
     "the cluster reaches this node at another address than it is set to",
     "der Cluster erreicht diesen Knoten unter einer anderen Adresse, als eingestellt ist",
-    "peers follow by themselves once the old address is silent; if all have moved, name one of them: `pathmesh member find NODE ADDRESS`; "
-    "a copy of another machine needs an identity of its own: move its state and keys away, then join",
+    "Peers follow automatically once the old address is silent. If they do not, run `pathmesh member find NODE ADDRESS` on another node. "
+    "A copy of another machine must join again under a new name",
 )
 ADVERTISES_LOOPBACK = MEMBERSHIP.code(
     "advertises-loopback",
     ERROR,
     "this node is registered at an address of its own host alone",
     "dieser Knoten ist unter einer Adresse eingetragen, die nur sein eigener Host erreicht",
-    "set `gossip.advertise`, and restart the agent",
+    "Set `gossip.advertise`, then run `systemctl restart pathmesh`",
 )
 DISK_LOW = MEMBERSHIP.code(
     "disk-low",
@@ -128,7 +128,7 @@ AGENT_UNREACHABLE = MEMBERSHIP.code(
     ERROR,
     "no agent answers on this node",
     "auf diesem Knoten antwortet kein Agent",
-    "`systemctl status pathmesh`; to use its socket be root, or in the group pathmesh",
+    "run `systemctl status pathmesh` on this host; to use its socket be root, or in the group pathmesh",
 )
 
 ALARMS = Chapter(
@@ -268,7 +268,7 @@ LEAVE_UNHEARD = ALARMS.code(
     WARNING,
     "this node has left, and no other member has heard of it yet",
     "dieser Knoten ist ausgetreten, und noch kein anderes Mitglied hat davon gehört",
-    "leave its agent running, it goes on telling; or on another node: `pathmesh member retire NODE`",
+    "leave its agent running, it goes on telling; or on an admin node: `pathmesh member retire NODE`",
 )
 NO_RECORDING = ALARMS.code(
     "no-recording",

@@ -20,7 +20,7 @@ CLONED = IDENTITY.code(
     ERROR,
     "another process runs with this node's keys, and the cluster listens to that one: this one is read-only",
     "ein anderer Prozess läuft mit den Schlüsseln dieses Knotens, und der Cluster hört auf ihn: dieser kann nur lesen",
-    "stop one of the two; a copy of a machine needs an identity of its own: move its state and keys away, then `pathmesh join -`",
+    "Stop one of the two. A copy must take over from its original or join under a new name. `pathmesh doctor` there lists the commands",
 )
 DATABASE_RESTORED = IDENTITY.code(
     "database-restored",
@@ -69,7 +69,7 @@ NOT_A_MEMBER = IDENTITY.code(
     ERROR,
     "this machine is in no cluster: it has no keys or no database",
     "diese Maschine ist in keinem Cluster: ihr fehlen Schlüssel oder Datenbank",
-    "`pathmesh init`, or `pathmesh join -`",
+    "Run `pathmesh init` on this host to create a cluster, or `pathmesh join -` to join one",
 )
 
 START = Chapter("The agent does not start", "Where it runs, most of them are findings of `pathmesh doctor`.")
@@ -100,7 +100,7 @@ DATABASE_LOCKED = START.code(
     ERROR,
     "another program has the database open",
     "ein anderes Programm hat die Datenbank offen",
-    "find it with `fuser FILE`, and end it",
+    "Find the program with `fuser FILE` on this host, and stop it",
 )
 DATABASE_READ_ONLY = START.code(
     "database-read-only",
@@ -142,7 +142,7 @@ STATE_MODE = START.code(
     WARNING,
     "others may look into the state directory",
     "andere können in das Zustandsverzeichnis sehen",
-    "`chmod 700 DIRECTORY`",
+    "Run `chmod 700 DIRECTORY` on this host",
 )
 ALREADY_RUNNING = START.code(
     "already-running",
@@ -177,7 +177,7 @@ KEY_MODE = START.code(
     ERROR,
     "others may read the secret keys",
     "andere können die geheimen Schlüssel lesen",
-    "`chmod 700` the directory, `chmod 600` its files",
+    "Set the mode of the key directory to 0700, and the mode of its files to 0600",
 )
 KEY_UNREADABLE = START.code(
     "key-unreadable",
@@ -212,7 +212,7 @@ SETTINGS_INVALID = START.code(
     ERROR,
     "the settings file is wrong",
     "die Einstellungsdatei ist falsch",
-    "`pathmesh settings check` names every fault",
+    "Run `pathmesh settings check` on this host to list every error",
 )
 SETTINGS_MISSING = START.code(
     "settings-missing",
@@ -254,7 +254,7 @@ ADDRESS_IN_USE = START.code(
     ERROR,
     "another process uses the port",
     "ein anderer Prozess benutzt den Port",
-    "`ss -ltnp` names it: stop it, or choose another port",
+    "Run `ss -ltnp` on this host to find the process. Stop it, or choose another port",
 )
 ADDRESS_NOT_AVAILABLE = START.code(
     "address-not-available",

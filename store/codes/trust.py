@@ -23,7 +23,7 @@ SLOWED = TRUST.code(
     WARNING,
     "a member writes more than its share of the log or of new actors: its edits wait",
     "ein Mitglied schreibt mehr als seinen Anteil am Protokoll oder an neuen Akteuren: seine Änderungen warten",
-    "does its agent restart all the time? if it is not trusted: `pathmesh member evict NODE`",
+    "Check whether its agent keeps restarting. If you do not trust it, run `pathmesh member evict NODE` on an admin node",
 )
 SPLIT = TRUST.code(
     "split",
@@ -37,7 +37,8 @@ NO_ADMIN = TRUST.code(
     WARNING,
     "no member is an admin: nobody can join or be retired",
     "kein Mitglied ist Admin: niemand kann beitreten oder entlassen werden",
-    "with three members or more: `pathmesh member promote`; with fewer, stop the agent, then `pathmesh cluster anew`",
+    "With 3 or more members, run `pathmesh member vote NODE` on the others and paste the votes into `pathmesh member promote -` on NODE. "
+    "With fewer, run `systemctl stop pathmesh && pathmesh cluster anew` on NODE",
 )
 NAMES_ALIKE = TRUST.code(
     "names-alike",
@@ -72,12 +73,12 @@ KEY_REPLACED = TRUST.code(
     ERROR,
     "this node uses keys that were replaced, for example because it was restored from an older backup, so it is read-only",
     "dieser Knoten benutzt ersetzte Schlüssel, etwa aus einer älteren Sicherung, und kann deshalb nur lesen",
-    "Restore a backup that was made after the key change, or let the node join again. `pathmesh doctor` on that node lists the commands.",
+    "Restore a backup that was made after the key change, or let the node join again. `pathmesh doctor` on that node lists the commands",
 )
 KEY_UNSIGNED = TRUST.code(
     "key-unsigned",
     WARNING,
     "this node has new keys, which its peers do not take yet",
     "dieser Knoten hat neue Schlüssel, die die anderen noch nicht annehmen",
-    "`pathmesh key status` has the request for `pathmesh key accept -` on another admin node",
+    "Run `pathmesh key status` on this node, and paste its request into `pathmesh key accept -` on another admin node",
 )

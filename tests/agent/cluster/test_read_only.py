@@ -1,7 +1,9 @@
 """Nodes that refuse writes because they are copies, or because the cluster does not accept their keys."""
 
 import asyncio
+import os
 import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -108,3 +110,15 @@ def test_a_database_that_is_older_than_the_keys_is_not_reported_as_a_taken_name(
     pair.first.call(pair.first.node.runner.withdraw)
     with live_node(pair.second) as node:
         assert write(node).json["code"] == "joining" and "name-taken" not in findings(node)
+
+
+def test_the_hinted_command_sets_the_node_aside_when_pasted(tmp_path: Path, settings_in: Any) -> None:
+    settings = settings_in(tmp_path / "a b")
+    init(settings, "n1", "san")
+    with pytest.raises(PathmeshError) as caught:
+        init(settings, "n1", "san")
+    command = caught.value.hint.split("`")[-2]
+    fake_systemctl = "systemctl() { :; }; "
+    subprocess.run(["/bin/sh", "-c", fake_systemctl + command], env={"HOME": str(tmp_path), "PATH": os.defpath}, check=True)
+    assert {path.name for path in tmp_path.glob("pathmesh-old.*/*")} == {"state", "keys"}
+    init(settings, "n1", "san")
