@@ -13,10 +13,10 @@ from agent.picture.cell_view import failed_paths
 from agent.reports.judged import judgement
 from apply.cells.multipath_map import MapDetail
 from store.codes.entry import Code, Severity
-from store.codes.finding import About, Finding, finding
+from store.codes.finding import Finding, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
-from store.codes.maps import FLAPPING, RECOVERING
+from store.codes.maps import RECOVERING
 from store.codes.table import TABLE
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, Reporter, RollUp, Row, ShownCell
@@ -57,7 +57,6 @@ class Survey:
         said = {each.key for each in troubles}
         troubles += [each for _, found in self._read.values() for each in found if each.key not in said]
         troubles += [each for each in self._of_agents(lives) if each.key not in said]
-        troubles += [each for each in self._between_flaps() if each.node in lives]
         return Seen(troubles, lives, judged.state in _WELL)
 
     def _rows(self) -> list[Row]:
@@ -78,13 +77,6 @@ class Survey:
             ]
             known = self._read[row.kind, row.id] = (row, found)
         return known[1]
-
-    def _between_flaps(self) -> Iterator[Trouble]:
-        """A LUN that flaps is not well again each time that it is healthy."""
-        for row in self._node.picture.rows(MULTIPATH_MAP).values():
-            for name, shown in row.nodes.items():
-                if FLAPPING in shown.reasons and shown.state is CellState.HEALTHY:
-                    yield Trouble(finding(FLAPPING, about=About.LUN, ids=[row.id], nodes=[name]), _paths(shown))
 
     def _lives(self) -> dict[str, int | None]:
         picture, streams = self._node.picture, self._node.runner.engine.exchange.streams

@@ -31,7 +31,7 @@ def test_an_alert_has_the_order_of_the_tables(lone: Any) -> None:
         *(Cell(MULTIPATH_MAP, name, state, (why,), {"paths": {**no_paths(), "usable": n}}) for name, (state, n, why) in luns.items())
     )
     due = Due(Occasion.PROBLEM, {}, lone.run(Survey(lone.node).take()).troubles)
-    assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cba")
+    assert [each["wwid"] for each in compose(due, Origin("san", "n1"), 0)["luns"]] == list("cab")
 
 
 def test_an_outage_stays_as_it_was_until_its_end_is_confirmed(lone: Any) -> None:
