@@ -8,11 +8,13 @@
     python -m scripts.golden backups [DIRECTORY]
     python -m scripts.golden alerts [DIRECTORY]
     python -m scripts.golden health [DIRECTORY]
+    python -m scripts.golden namespaces [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
 feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert, the eighth of another node's health.
+`namespaces` makes the record of the NVMe namespaces that a node expects.
 """
 
 import asyncio
@@ -28,6 +30,7 @@ from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.frames import frame_files
 from scripts.golden.health_rows import health_row_files
+from scripts.golden.namespaces import namespace_files
 from scripts.golden.notes import note_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.trust import trust_files
@@ -99,6 +102,8 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {"alerts-1": alert_files})
         case ["health"] | ["health", _]:
             files(directory, {"health-1": health_row_files})
+        case ["namespaces"] | ["namespaces", _]:
+            files(directory, {"namespaces-1": namespace_files})
         case ["notes"] | ["notes", _]:
             files(directory, {NOTES: note_files})
         case ["trust"] | ["trust", _]:
@@ -106,7 +111,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["backups"] | ["backups", _]:
             files(directory, {"backups-1": backup_files})
         case _:
-            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health [DIRECTORY]")
+            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health|namespaces [DIRECTORY]")
     sum_up(directory)
 
 

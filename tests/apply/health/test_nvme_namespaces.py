@@ -1,12 +1,13 @@
 """Lost NVMe namespaces, from one poll of the collector to the next."""
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import pytest
 
 from apply.config.model import Model, OwnDefaults
-from apply.health.collect import Context, HealthCollector
+from apply.health.collect import BASELINES, Context, HealthCollector
 from apply.health.expected import OFF_HOURS, Acceptance
 from apply.health.nvme import MOST_NAMESPACES, Controller, Namespace, Subsystem
 from apply.multipathd.client import NotInstalled
@@ -128,3 +129,10 @@ async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
     assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MOST_NAMESPACES, MOST_NAMESPACES + 1)
     host.accept(*lost(cell).values())
     assert list(lost(await host.sees({}))) == [MOST_NAMESPACES + 1]
+
+
+async def test_the_released_record_is_read() -> None:
+    record = (Path(__file__).parents[2] / "data/golden/namespaces-1/expected.record").read_bytes()
+    host = Host()
+    await host.records.change(BASELINES, {f"namespaces/{NQN}": record})
+    assert lost(await host.sees({1: "eui.01"})) == {7: "eui.02"}

@@ -1,0 +1,14 @@
+"""The record in which a node stores the namespaces that it expects of an NVMe subsystem."""
+
+from collections.abc import Iterator
+
+from apply.health.expected import Baseline, encode
+from apply.health.nvme_namespaces import Present, learn
+
+CONTROLLER = "nvme:tcp:10.0.1.5>10.0.1.10:4420"
+
+
+def namespace_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the name and the content of each file."""
+    present = {"eui.01": Present(1, frozenset({CONTROLLER})), "eui.02": Present(7, frozenset({CONTROLLER}))}
+    yield "expected.record", encode(learn(Baseline(), present, [CONTROLLER], 0.0, 0.0))
