@@ -23,6 +23,7 @@ from agent.cli.output import one_line, short
 from store.errors import ConflictError, UsageError, listed
 from store.limits import limit
 from store.text import InvalidText, OwnWords, read_text
+from store.text_bounds import check_length
 from store.words import bare
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -268,8 +269,11 @@ def read_bytes(source: str) -> bytes:
                 data = stream.read(most + 1)
     except OSError as error:
         raise Misuse(f"{source_name(source)}: {error.strerror}") from None
-    if len(data) > most:
-        raise UsageError(f"{source_name(source)}: more than {most:,} bytes are no configuration", code="request-too-large")
+    try:
+        check_length(data, most)
+    except InvalidText as error:
+        message = f"{source_name(source)}: more than {most:,} bytes were read up to line {error.issues[0].line}"
+        raise UsageError(f"{message}: the file is too long, or never ends", code="request-too-large", hint=error.hint) from None
     return data
 
 

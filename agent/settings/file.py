@@ -35,7 +35,9 @@ from agent.settings.kinds import (
 )
 from store.codes.files import SETTINGS_INVALID, SETTINGS_MISSING, SETTINGS_UNREADABLE
 from store.errors import UnavailableError, UsageError
+from store.limits import limit
 from store.text import InvalidText, read_text
+from store.text_bounds import check_length, check_toml_nesting
 
 DEFAULT_PATH = Path("/etc/pathmesh/pathmesh.toml")
 
@@ -434,7 +436,11 @@ def check(path: Path | None = None) -> tuple[Settings, list[SettingFault]]:
     file = DEFAULT_PATH if path is None else path
     text = ""
     try:
-        text = read_text(file.read_bytes())
+        with file.open("rb") as stream:
+            data = stream.read(limit("settings_file_bytes") + 1)
+        check_length(data, limit("settings_file_bytes"))
+        text = read_text(data)
+        check_toml_nesting(text)
         document = tomllib.loads(_OCTAL_MODE.sub(r'\1"\2"', text))
     except FileNotFoundError:
         if path is None:
@@ -446,6 +452,9 @@ def check(path: Path | None = None) -> tuple[Settings, list[SettingFault]]:
         return Settings(source=file), [SettingFault("", str(issue), error.hint) for issue in error.issues]
     except tomllib.TOMLDecodeError as error:
         return Settings(source=file), [SettingFault("", f"not valid TOML: {error}", _look_alike(text, str(error)))]
+    except ValueError:  # Python converts no integer of thousands of digits, and the parser does not say where it is
+        line = max(enumerate(text.split("\n"), start=1), key=lambda row: sum(map(str.isdigit, row[1])))[0]
+        return Settings(source=file), [SettingFault("", f"line {line}: a number has too many digits")]
     return _typed(document, file)
 
 

@@ -12,7 +12,9 @@ from typing import Any
 
 from apply.simulated.releases import Release
 from store.errors import UsageError
+from store.limits import limit
 from store.text import InvalidText, read_text
+from store.text_bounds import check_length, check_toml_nesting
 
 UNDEFINED = "[undef]"
 SECTOR_BYTES = 512
@@ -108,7 +110,8 @@ class LunFile:
             signature = (status.st_mtime_ns, status.st_size, status.st_ino)
             if signature == self._signature:
                 return False
-            content = self._file.read_bytes()
+            with self._file.open("rb") as stream:
+                content = stream.read(limit("simulated_lun_file_bytes") + 1)
             self._signature = signature if abs(time.time_ns() - status.st_mtime_ns) > _RACY_NS else None
         except OSError as error:
             known, self._content = self._content, b""
@@ -130,10 +133,13 @@ def parse_luns(content: bytes, file: Path) -> tuple[Lun, ...]:
 def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
     """Check what the file says; `UsageError` names the file and the field (`lun[0].path[1].state`)."""
     try:
-        document = tomllib.loads(read_text(content))
+        check_length(content, limit("simulated_lun_file_bytes"))
+        text = read_text(content)
+        check_toml_nesting(text)
+        document = tomllib.loads(text)
     except InvalidText as error:
         raise UsageError(f"{file}: {error.message}", code="luns-invalid", hint=error.hint) from None
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
+    except ValueError as error:
         raise UsageError(f"{file}: not TOML: {error}", code="luns-invalid") from None
     top = _Table(file, "", document, ("lun", "release"))
     number = top.text("release", "", _shaped(r"(\d{1,4}\.\d{1,4}\.\d{1,4})?"), "a release such as 0.11.1")

@@ -32,6 +32,8 @@ from agent.cli.writes import (
 from agent.cli.writes import OVERRIDES as OVERRIDES_PATH
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
+from store.text import InvalidText
+from store.text_bounds import check_json_nesting
 from store.words import bare, who
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
@@ -174,7 +176,10 @@ def _header(key: str, siblings: Sequence[Mapping[str, Any]]) -> str:
 
 def _json_value(text: str) -> dict[str, str] | None:
     try:
+        check_json_nesting(text)
         value = json.loads(text)
+    except InvalidText as error:
+        raise Misuse(error.message) from None
     except ValueError as error:
         raise Misuse(f"the value is not valid JSON: {error}") from None
     if value is not None and not all(isinstance(item, str | int) for item in value.values()):

@@ -3,8 +3,10 @@
 import re
 
 from apply.options.problems import shown
+from apply.syntax.reader import Statement, read
 from store.errors import UsageError
 from store.limits import limit
+from store.text import InvalidText, Issue
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
 _WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)
@@ -28,3 +30,16 @@ def check_size(text: str) -> None:
     if lines > limit("import_lines"):
         message = f"the file has {lines:,} lines, and at most {limit('import_lines'):,} are read"
         raise UsageError(message, code="file-too-long", hint="leave out what is not about multipath, or take it over in parts")
+
+
+def check_sections(text: str) -> None:
+    """Raise InvalidText for a multipath.conf whose sections are nested too deeply for the import, which recurses once per level."""
+    most = limit("nesting_depth")
+    chains: list[tuple[Statement, ...]] = [(section,) for section in read(text).sections()]
+    for _ in range(most):
+        chains = [(*chain, section) for chain in chains for section in chain[-1].sections()]
+    if chains:
+        # A valid file has two levels, so the section on the second level is the first that should have been closed.
+        unclosed, too_deep = chains[0][1], chains[0][-1]
+        hint = f"Check whether the section {shown(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
+        raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {most} levels)")], hint=hint)

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from enum import Enum
 from functools import partial
 
+from apply.config.importing.bounds import check_sections, check_size
 from apply.config.importing.host_lists import read_bindings, read_wwids
 from apply.config.importing.multipath_conf import LOOSE, Settle, is_multipath_conf, read_multipath_conf, settle
 from apply.config.importing.own_format import Sections, read_json, read_section_config
@@ -99,7 +100,7 @@ def read_file(kind: Kind, text: str) -> Settle | Sections:
     text = settled(text, _OWN_WORDS.get(kind, remark))
     match kind:
         case Kind.MULTIPATH_CONF:
-            return partial(settle, read_multipath_conf(text))
+            return _multipath_conf(text)
         case Kind.BINDINGS:
             return read_bindings(text)
         case Kind.WWIDS:
@@ -108,6 +109,14 @@ def read_file(kind: Kind, text: str) -> Settle | Sections:
             return read_proxmox(text)
         case Kind.JSON:
             found = read_json(text)
-            return partial(settle, read_multipath_conf(found)) if isinstance(found, str) else found
+            if not isinstance(found, str):
+                return found
+            check_size(found)  # in JSON, the whole text was one line
+            return _multipath_conf(found)
         case Kind.SECTION_CONFIG:
             return read_section_config(text)
+
+
+def _multipath_conf(text: str) -> Settle:
+    check_sections(text)
+    return partial(settle, read_multipath_conf(text))

@@ -1,6 +1,7 @@
 """Configurations of our own, as text or as JSON: each section of the file is merged into the existing entry."""
 
 import json
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
@@ -15,6 +16,7 @@ from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Docum
 from store.errors import UsageError, listed
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, Parsed, Section, parse, to_document
 from store.text import InvalidText, Issue
+from store.text_bounds import check_json_nesting
 
 
 @dataclass(frozen=True)
@@ -105,12 +107,13 @@ def read_json(text: str) -> Sections | str:
 
     Raises UsageError for anything else.
     """
+    check_json_nesting(text)
     try:
         value = json.loads(text, object_pairs_hook=_once)
     except json.JSONDecodeError as fault:
         raise _no_json(f"line {fault.lineno}, column {fault.colno}: no JSON") from None
-    except (RecursionError, ValueError):
-        raise _no_json("lists or objects nested too deeply, or a number with too many digits") from None
+    except ValueError:
+        raise _no_json("a number has too many digits") from None
     if isinstance(value, dict) and isinstance(value.get("text"), str):
         return str(value["text"])
     sections: dict[str, Mapping[str, str]] = {}
@@ -132,8 +135,8 @@ def _once(members: list[tuple[str, Any]]) -> dict[str, Any]:
     """An object of the text. Of two members with one name JSON itself lets the last win without a word."""
     found = dict(members)
     if len(found) < len(members):
-        names = [name for name, _ in members]
-        raise _no_json(f"{shown(next(name for name in names if names.count(name) > 1))} is there twice in one object")
+        counts = Counter(name for name, _ in members)
+        raise _no_json(f"{shown(next(name for name, count in counts.items() if count > 1))} is there twice in one object")
     return found
 
 

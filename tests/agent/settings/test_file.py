@@ -277,3 +277,17 @@ def test_a_simulated_host_never_reads_the_real_storages(tmp_path: Path, text: st
 def test_a_mode_in_octal_is_taken_whatever_number_it_is(tmp_path: Path, mode: str) -> None:
     loaded = settings.load(written(tmp_path, f"[api]\nmode = {mode}  # of the group"))
     assert loaded.api.mode == int(mode.strip('"').removeprefix("0o"), 8)
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["a = " + "[" * 5000, "a = " + "{a = " * 5000, "a." * 100_000 + "a = 1", "[" + "a." * 100_000 + "a]", "a = " + "9" * 5000],
+    ids=["arrays", "tables", "dotted key", "dotted header", "digits"],
+)
+def test_deep_nesting_and_endless_numbers_are_refused_with_the_line(tmp_path: Path, line: str) -> None:
+    assert ": line 2: " in refusal(tmp_path, f"[node]\n{line}\n").message
+
+
+def test_an_endless_file_is_refused() -> None:
+    with pytest.raises(UsageError, match="/dev/zero: line 1: the file is longer than"):
+        settings.load(Path("/dev/zero"))

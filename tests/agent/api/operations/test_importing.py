@@ -165,3 +165,21 @@ def test_a_file_names_luns_in_any_notation(api: Any) -> None:
 def test_names_that_nobody_can_take_are_refused_with_their_lines(api: Any) -> None:
     answer = api.write("POST", "/v1/config/import", f"mpatha {WWID}\nmpathb 3600a098038314353763f505349676e35\n")
     assert answer.status == 422 and [problem["line"] for problem in answer.json["problems"]] == [1, 2]
+
+
+UNCLOSED = "multipaths {\n" + f"\tmultipath {{\n\t\twwid {WWID}\n" * 1500
+
+
+@pytest.mark.parametrize(
+    ("text", "line"),
+    [
+        (UNCLOSED, 32),
+        ("devices {\n" + "device {\n" * 1500 + "}\n" * 1501, 17),
+        (json.dumps({"text": UNCLOSED}), 32),
+        ('{\n"sections": [\n' + "[" * 1500, 3),
+    ],
+    ids=["unclosed", "closed", "overrides in JSON", "JSON"],
+)
+def test_deep_nesting_is_refused_with_the_line(api: Any, text: str, line: int) -> None:
+    answer = api.write("POST", "/v1/config/import", text)
+    assert answer.json["code"] == "invalid-text" and f"line {line}: " in answer.json["detail"] and "too deeply" in answer.json["detail"]

@@ -188,7 +188,7 @@ def test_apply_refuses_a_file_that_is_not_utf8(run: Run, configured: Any, tmp_pa
 
 def test_a_file_without_end_is_not_read_to_its_end(run: Run, configured: Any) -> None:
     result = run("config", "apply", "/dev/zero")
-    assert result.exit_code == 1 and "/dev/zero: more than 8,388,610 bytes" in result.stderr
+    assert result.exit_code == 1 and "/dev/zero: more than 8,388,610 bytes were read up to line 1" in result.stderr
 
 
 def test_an_empty_name_is_no_file(run: Run, configured: Any) -> None:

@@ -11,6 +11,7 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agent.cli.base import Misuse
 from agent.cli.commands.conflicts import _value
 from store.section_config import for_people, write
 
@@ -205,3 +206,10 @@ def test_a_section_as_it_is_shown_is_read_back(options: dict[str, str], header: 
         file = Path(folder, "value")
         file.write_text(text if header or not options else text.partition("\n")[2], encoding="utf-8", newline="")
         assert _value(KEY, [], str(file)) == options
+
+
+def test_a_deeply_nested_value_is_refused_with_the_line(tmp_path: Path) -> None:
+    file = tmp_path / "value.json"
+    file.write_text('{\n"alias": ' + "[" * 5000)
+    with pytest.raises(Misuse, match="line 2: values are nested too deeply"):
+        _value("defaults", [], str(file))

@@ -1,0 +1,51 @@
+"""Bounds on the length and the nesting of a text, checked before a parser sees it.
+
+Parsers recurse once per level of nesting, and their own errors name no line. Each check here takes linear time and raises InvalidText with
+the line at which the bound is exceeded.
+"""
+
+import re
+
+from store.limits import limit
+from store.text import InvalidText, Issue
+
+_STRING = r'"(?:[^"\\\n]|\\.)*+"?'
+_JSON_TOKEN = re.compile(_STRING + r"|[\[\]{}]")
+_TOML_TOKEN = re.compile(
+    r'"""(?:[^"\\]|\\.|"(?!""))*+"{0,5}' + r"|'''(?:[^']|'(?!''))*+'{0,5}|" + _STRING + r"|'[^'\n]*+'?|#[^\n]*+|[\[\]{}.,=\n]", re.DOTALL
+)
+
+
+def check_length(data: bytes, most: int) -> None:
+    """Refuse more than `most` bytes. The caller reads `most + 1` bytes, so that a file that never ends is refused too."""
+    if len(data) > most:
+        issue = Issue(data.count(b"\n", 0, most) + 1, f"the file is longer than {most:,} bytes, or never ends")
+        raise InvalidText([issue], hint="Check that this is the right file")
+
+
+def check_json_nesting(text: str) -> None:
+    """Refuse JSON whose arrays and objects are nested too deeply."""
+    _check_nesting(text, _JSON_TOKEN)
+
+
+def check_toml_nesting(text: str) -> None:
+    """Refuse TOML whose arrays, inline tables or dotted keys are nested too deeply."""
+    _check_nesting(text, _TOML_TOKEN)
+
+
+def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
+    most = limit("nesting_depth")
+    brackets = dots = 0
+    for token in tokens.finditer(text):
+        match token[0]:
+            case "[" | "{":
+                brackets += 1
+            case "]" | "}":
+                brackets = max(brackets - 1, 0)
+            case ".":
+                dots += 1
+            case "," | "=" | "\n":
+                dots = 0
+        if max(brackets, dots) > most:
+            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {most} levels)")
+            raise InvalidText([issue], hint="Check for missing closing brackets")
