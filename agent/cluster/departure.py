@@ -13,6 +13,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.cluster import JOINING, LEAVE_UNHEARD, RETIRED
+from store.codes.table import advice
 from store.database.file import Database
 from store.errors import PathmeshError, UnavailableError
 from store.replica.clocks import Dot, covers
@@ -120,8 +121,7 @@ class Departure:
             raise UnavailableError(
                 f"this node has left, but no other member has heard of it within {time.monotonic() - begun:.0f} s",
                 code=LEAVE_UNHEARD,
-                hint="leave its agent running, it goes on telling; or on an admin node: "
-                f"`pathmesh member retire {self._engine.identity.name}`",
+                hint=advice(LEAVE_UNHEARD, NODE=self._engine.identity.name),
             ) from None
 
     def _warnings(self) -> list[str]:

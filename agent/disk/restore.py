@@ -105,7 +105,7 @@ async def _try_out(settings: Settings, label: Label, keys: dict[str, bytes]) -> 
 
 
 def _choose_keys(settings: Settings, opened: OpenedState, keys: dict[str, bytes]) -> tuple[dict[str, bytes], set[bytes]]:
-    """Keys that have followed those of the backup stay, for the cluster goes by them. Returns the key files and this node's actors."""
+    """Return the key files to install and this node's actors. Keys that replaced those of the backup are kept."""
     directory, actor = settings.node.keys_dir, opened.birth.actor
     present = change = None
     with suppress(UsageError):  # lost or damaged: what a backup is for

@@ -7,7 +7,7 @@ that retired it, with the admissions that prove who signed, and ends the connect
 The retired member cannot commit such an edit: it lacks what that has seen, and gets no more of the configuration. It checks the proof
 against what it knows, shows itself as retired, and ends its connections, until it is started again and told again.
 
-A node that knocks with keys that were replaced since, because it was restored from an older backup, is told in the same way. After a
+A node that knocks with keys that were replaced, because it was restored from an older backup, is informed in the same way. After a
 planned change the proof is the one edit that the node itself signed with those keys. Such a node is only called at an address that was
 registered for it or that an admin has named, never at one that the holder of the old keys chooses.
 

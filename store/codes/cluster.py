@@ -268,7 +268,7 @@ LEAVE_UNHEARD = ALARMS.code(
     WARNING,
     "this node has left, and no other member has heard of it yet",
     "dieser Knoten ist ausgetreten, und noch kein anderes Mitglied hat davon gehört",
-    "leave its agent running, it goes on telling; or on an admin node: `pathmesh member retire NODE`",
+    "Keep the agent running so that it can retry, or run `pathmesh member retire NODE` on an admin node",
 )
 NO_RECORDING = ALARMS.code(
     "no-recording",
