@@ -41,7 +41,8 @@ class Gist(JudgedDetail, frozen=True):
 
 
 def _gist(cell: CellView) -> Gist:
-    return _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
+    gist = _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
+    return msgspec.structs.replace(gist, path_list=[path for path in gist.path_list if path.cls == PathClass.FAILED])
 
 
 @lru_cache(maxsize=128)

@@ -499,6 +499,7 @@ async def test_only_health_that_can_be_an_event_wakes_the_loop(memory_cluster: A
     first, replace = cell("degraded", A, "path-failed"), msgspec.structs.replace
     other_path = replace(first, detail={"path_list": [{"id": "b"}]})
     assert not wakes(first, other_path)
+    assert wakes(first, replace(first, detail={"path_list": [{"id": "b", "class": "failed"}]}))
     for detail in ({"missing_paths": ["a"]}, {"baseline": ["a"]}, {"size_bytes": 1}, {"serials": ["x"]}, {"flags": ["io-hangs"]}):
         assert wakes(first, replace(first, detail=detail)), detail
     assert wakes(first, replace(first, state="failed")) and wakes(first, replace(first, reasons=()))
