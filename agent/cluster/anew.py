@@ -16,6 +16,7 @@ from agent.host.allowed_portals import RECORD_KIND as PORTALS
 from agent.picture.config_view import ConfigView
 from agent.settings.file import Settings
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
+from apply.health.disk_acceptances import DISK_PREFIX
 from gossip.join.tokens import RECORD_KIND as TOKENS
 from store import durable
 from store.document import Options, in_document
@@ -90,7 +91,7 @@ def _taken_along(replica: Replica, name: str, portals: Collection[str]) -> Itera
     by_edit: dict[tuple[int, bytes, int], dict[str, Options]] = {}
     for key in fold:
         won = fold.winner(key)
-        if won is not None and won.value is not None and (in_document(key) or key.startswith((f"ack/{name}/", PORTAL_PREFIX))):
+        if won is not None and won.value is not None and (in_document(key) or key.startswith((f"ack/{name}/", DISK_PREFIX, PORTAL_PREFIX))):
             by_edit.setdefault((*won.rank, won.dot.counter), {})[key] = won.value
     yield from (by_edit[rank] for rank in sorted(by_edit))
     named = login_portals(ConfigView(fold, [name], {}).model.storages.values()) if portals else frozenset()

@@ -8,13 +8,17 @@ from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.config.wwid_digits import WwidDigits
+from apply.health.collect import NON_OPTIMIZED
 from apply.health.identity import is_lasting, single_failure_domain
+from store.codes.maps import FEWER_THAN_PEERS, MORE_THAN_PEERS, NO_OPTIMIZED, UNLIKE_PEER
 from store.errors import ConflictError, UsageError, listed
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView
 from store.health.matrix import Reporter
 from store.replica.clocks import Dot
 
 _USABLE = frozenset({"active", "standby", "marginal"})
+_ENDED_BY_ACCEPTING = frozenset({NO_OPTIMIZED, FEWER_THAN_PEERS, MORE_THAN_PEERS, UNLIKE_PEER})
+"""Warnings that a new acceptance ends, even if it names the same paths as the previous one."""
 _HIDES = "that would hide a failure; repair the paths or disable the LUN"
 
 
@@ -89,6 +93,7 @@ async def accept(
     reporters = picture.reporters()
     accepted: dict[str, Paths] = {}
     left_out: dict[str, str] = {}
+    problems: dict[str, set[str]] = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report LUN {wwid}", code="not-found")
@@ -101,6 +106,7 @@ async def accept(
         found = _paths(name, wwid, cell)
         if found.kept or nodes is not None:
             accepted[name] = found
+            problems[name] = {*cell.reasons, *cell.read(MapDetail).flags}
         else:
             left_out[name] = "no-paths"
     if not accepted:
@@ -114,7 +120,12 @@ async def accept(
         f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **term} for name, paths in accepted.items()
     }
     acks = picture.config.acks
+    for name in accepted:
+        key = f"ack/{name}/{wwid}"
+        if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
+            changes[key][NON_OPTIMIZED] = "yes"
     same = all(key in acks and acks[key][1] == value for key, value in changes.items())
+    same = same and all(map(_ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
     if same and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
         return AcceptedPaths(accepted, left_out, None, still)
     edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)

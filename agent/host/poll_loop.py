@@ -26,6 +26,7 @@ from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
 from apply.health.collect import Context, HealthCollector, acceptance_of
+from apply.health.disk_acceptances import read_disk_acceptances
 from apply.health.expected import Acceptance
 from apply.health.maps.view import same_for_health
 from apply.health.nvme_sysfs import NvmeSysfs
@@ -257,6 +258,7 @@ class PollLoop:
             peer_sizes=self._peer_sizes.look(self._engine.exchange.streams, self._peers(), config.expected),
             peer_priorities=self._peer_sizes.priorities,
             learning=self._learning(config),
+            disk_acceptances=read_disk_acceptances(config.acks),
         )
 
     def _peers(self) -> frozenset[str]:

@@ -1,7 +1,6 @@
 """Judges a LUN by what all nodes tell of it: whether it is one disk, of one size, and whether somebody uses it. Pure.
 
-A LUN that two nodes know by one WWID and different serial numbers or products is two disks: what one node writes the other does not read.
-Target names, portals and array names may differ: mirrored arrays show one LUN from both.
+The identity of the disk, and the risks to its data, are compared in `agent.judgement.disks`.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -12,6 +11,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from agent.judgement.cells import CARRIES, cell_findings
+from agent.judgement.disks import AT_RISK, DiskDetail, DiskReport, compare_reports, describe_disks
 from agent.judgement.learning import fewer_paths_than_peers, is_learning
 from store.codes.entry import Code
 from store.codes.finding import About, Finding
@@ -24,30 +24,32 @@ from store.codes.maps import (
     MAP_NOT_RESIZED,
     MAP_READ_ONLY,
     MERGED_LUNS,
+    NO_OPTIMIZED,
     PATH_FAILED,
     PATH_MARGINAL,
     PATH_SIZES_DIFFER,
+    PRODUCT_DIFFERS,
+    REPORTER_LEFT,
     SIZES_DIFFER,
 )
 from store.errors import listed
 from store.health.cells import CellView, PackedCell
-from store.health.detail import WHOLE, Detail
+from store.health.detail import WHOLE
 from store.health.matrix import CellState, Expectation, Judged, RollUp, ShownCell, read_state
 
 _KNOW_IT = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
 _SEES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
 
 
-class JudgedDetail(Detail, frozen=True):
+class _LastDisk(DiskDetail, frozen=True):
+    reasons: Sequence[Code] = []
+
+
+class JudgedDetail(DiskDetail, frozen=True):
     """What of a map's detail is judged."""
 
     read_only: bool | UnsetType = UNSET
-    vendor: str = ""
-    product: str = ""
-    serials: Sequence[str] | UnsetType = UNSET
-    products: Sequence[str] | UnsetType = UNSET
-    size_bytes: int | None = None
-    flags: Sequence[Code] = []
+    last: _LastDisk | None = None
     flapping_paths: Sequence[str] = []
     formerly_marginal_paths: Sequence[str] = []
     health: str | UnsetType = UNSET
@@ -79,20 +81,35 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
         return Judged(shown, (), used)
     cells = {node: _by_use(cell, told[node]) if node in told else cell for node, cell in shown.items()}
     heard = {node: each for node, each in told.items() if node not in excluded}
-    merging = {node for node, each in told.items() if _merges(each, shown[node])}
-    apart = _two_disks({node: each for node, each in heard.items() if node not in merging})
-    merged = merging | apart
-    unsafe = not merged.isdisjoint(heard) or any(LUN_SHRUNK in shown[node].reasons for node in heard)
+    reports = disk_reports(shown)
+    disks = compare_reports(reports, excluded)
+    at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
+    unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
     behind = {} if unsafe else _behind(heard, shown)
-    cells.update({node: _worse(cells[node], CellState.FAILED, MERGED_LUNS) for node in merged})
+    flags = {node: list(each.flags) for node, each in told.items()}
+    for code, nodes in at_risk.items():
+        for node in nodes:
+            flags.setdefault(node, []).append(code)
+            cells[node] = _at_risk(cells[node], code, current=node in told)
+    cells.update({node: _worse(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(heard, cells)})
     # Older versions report a flapping map as healthy while its paths are up.
     cells.update({node: _worse(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
-    found = cell_findings(About.LUN, wwid, cells, expectation, excluded, {node: each.flags for node, each in told.items()})
-    if apart:
-        found[MERGED_LUNS] = _about(found[MERGED_LUNS], f"data at risk: its nodes see different disks: {_disks(heard, apart)}")
+    found = cell_findings(About.LUN, wwid, cells, expectation, excluded, flags)
+    if disks.apart:
+        found[MERGED_LUNS] = _about(
+            found[MERGED_LUNS], f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
+        )
+    if disks.renamed:
+        message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
+        found[PRODUCT_DIFFERS] = _about(found[PRODUCT_DIFFERS], message)
+    if LUN_SHRUNK in found and all(reports[node].disk.accepted_size for node in found[LUN_SHRUNK].nodes):
+        found[LUN_SHRUNK] = _not_resized(found[LUN_SHRUNK], reports)
+    if NO_OPTIMIZED in found and expectation.stray:
+        hint = "Restore the paths to the controller that owns the LUN. Paths can be accepted only for a LUN that is on the allow-list"
+        found[NO_OPTIMIZED] = found[NO_OPTIMIZED]._replace(hint=hint)
     if behind:
         found[SIZES_DIFFER] = _grows(found[SIZES_DIFFER], heard, behind)
     if IO_HANGS in found and not expectation.nodes:
@@ -100,6 +117,34 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
     if ALL_PATHS_FAILED in found and PATH_FAILED in found and set(found[PATH_FAILED].nodes) <= set(found[ALL_PATHS_FAILED].nodes):
         del found[PATH_FAILED]  # it is said already
     return Judged(cells, tuple(_with_path_names(found.values(), told)), RollUp.FAILED if unsafe else used)
+
+
+def disk_reports(shown: Mapping[str, ShownCell]) -> dict[str, DiskReport]:
+    """Return what each member reports about the disk, or reported last if it cannot see the map now."""
+    reports = {}
+    for node, each in shown.items():
+        if each.cell is None or REPORTER_LEFT in each.reasons:
+            continue
+        detail = _read(each.cell)
+        last = detail.last or _LastDisk()
+        risks = AT_RISK.intersection((*each.cell.reasons, *detail.flags, *last.reasons, *last.flags))
+        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, each.state in _SEES)
+    return reports
+
+
+def _at_risk(cell: ShownCell, code: Code, *, current: bool) -> ShownCell:
+    """Return the cell with this risk among its reasons. A cell that is unknown or missing keeps its state."""
+    if code in cell.reasons and (code == LUN_SHRUNK or not current):
+        return cell
+    return _worse(cell, CellState.FAILED, code) if current else ShownCell(cell.state, (*cell.reasons, code), cell.cell)
+
+
+def _not_resized(found: Finding, reports: Mapping[str, DiskReport]) -> Finding:
+    """Return the finding for maps that are still larger than the size that an admin has accepted."""
+    size = size_words(reports[found.nodes[0]].disk.accepted_size)
+    message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
+    hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
+    return _about(found, message, hint)
 
 
 def _is_up_but_flapping(cell: ShownCell) -> bool:
@@ -145,15 +190,13 @@ def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -
     ):
         return False
     first = next(iter(told.values()))
-    return not any(
-        each.flags
-        or each.read_only != first.read_only
-        or each.size_bytes != first.size_bytes
-        or each.serials != first.serials
-        or each.products != first.products
-        or each.product != first.product
-        for each in told.values()
-    ) and (first.serials is UNSET or len(first.serials) < 2)
+    return (
+        not any(
+            each.flags or each.read_only != first.read_only or each.size_bytes != first.size_bytes or not each.describes_same_disk(first)
+            for each in told.values()
+        )
+        and len(first.serials) < 2
+    )
 
 
 def _by_use(cell: ShownCell, told: JudgedDetail) -> ShownCell:
@@ -183,37 +226,6 @@ def _read_only(heard: Mapping[str, JudgedDetail], cells: Mapping[str, ShownCell]
     return [
         node for node, detail in heard.items() if detail.read_only and (cells[node].state is not CellState.UNEXPECTED or _is_used(detail))
     ]
-
-
-def _merges(told: JudgedDetail, cell: ShownCell) -> bool:
-    """Whether the node's own paths lead to several disks."""
-    serials = told.serials or ()
-    return MERGED_LUNS in told.flags or MERGED_LUNS in cell.reasons or (len(serials) > 1 and len(_words(serials)) > 1)
-
-
-def _two_disks(heard: Mapping[str, JudgedDetail]) -> set[str]:
-    """The nodes that see different disks by this WWID, of those that see one each. Empty if it is the same."""
-    disks = [(each.serials, each.products, each.product) for each in heard.values()]
-    if disks[1:] == disks[:-1]:
-        return set()
-    serials = {node: _words(each.serials) for node, each in heard.items() if each.serials}
-    products = {node: _words(each.products or [each.product]) for node, each in heard.items() if each.products or each.product.strip()}
-    return {node for told in (serials, products) if len(set(told.values())) > 1 for node in told}
-
-
-def _words(texts: Iterable[str]) -> frozenset[str]:
-    return frozenset(" ".join(text.split()) for text in texts)
-
-
-def _disks(heard: Mapping[str, JudgedDetail], nodes: Iterable[str]) -> str:
-    """Which disk each of them sees."""
-    return "; ".join(f"{node} {_disk(heard[node])}" for node in sorted(nodes)[:4])
-
-
-def _disk(told: JudgedDetail) -> str:
-    array = " ".join(f"{told.vendor} {told.product}".split())
-    serials = ", ".join(sorted(_words(told.serials or ())))
-    return f"{array}{' serial number ' if array else 'serial number '}{serials}" if serials else array
 
 
 def _behind(heard: Mapping[str, JudgedDetail], shown: Mapping[str, ShownCell]) -> dict[str, int]:

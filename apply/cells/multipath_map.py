@@ -91,6 +91,11 @@ class MapDetail(Detail, frozen=True):
     products: Sequence[str] | UnsetType = UNSET
     path_sizes: Sequence[int] | UnsetType = UNSET
     lun_numbers: Sequence[int] | UnsetType = UNSET
+    confirmed_serials: Sequence[str] | UnsetType = UNSET
+    confirmed_products: Sequence[str] | UnsetType = UNSET
+    """The serial numbers and product names that an admin has confirmed to be one disk."""
+    accepted_size: int | UnsetType = UNSET
+    """A smaller size in bytes that an admin has accepted and that this map does not have yet."""
     baseline: Sequence[str] = []
     """The paths that were learned or accepted."""
     priority: int | UnsetType = UNSET
@@ -117,6 +122,10 @@ class UnknownMap(Detail, frozen=True):
     answered: float | UnsetType = UNSET
     """When multipathd last told of its maps (unix seconds)."""
     last: Mapping[str, Any] | UnsetType = UNSET
+    flags: Sequence[Code] | UnsetType = UNSET
+    serials: Sequence[str] | UnsetType = UNSET
+    confirmed_serials: Sequence[str] | UnsetType = UNSET
+    """Without `last`, these three carry the risks and serial numbers that the node remembers from before its restart."""
 
 
 class MapMeasures(Detail, frozen=True):

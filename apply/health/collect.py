@@ -20,6 +20,7 @@ from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, e
 from apply.health.holddown import Shown, as_shown, hold
 from apply.health.maps.derive import Derived, Memory, derive
 from apply.health.maps.outside import OutsidePaths
+from apply.health.maps.risks import DiskAcceptance
 from apply.health.maps.view import HostView
 from apply.health.nvme import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme_learning import learn_nvme
@@ -40,6 +41,8 @@ from store.health.cells import Cell
 from store.records import Records
 
 BASELINES = "baseline"
+NON_OPTIMIZED = "non-optimized"
+"""The option of an acceptance that says that having no optimized path was accepted too."""
 WAITS_SECONDS = 60.0
 """So often it is kept since when paths wait to be learned: a path that flaps must not cost a flush at each poll."""
 
@@ -73,6 +76,7 @@ class Context(Struct, frozen=True):
     peer_sizes: Mapping[str, tuple[int, ...]] = {}
     peer_priorities: Mapping[str, int] = {}
     learning: bool = True
+    disk_acceptances: Mapping[str, DiskAcceptance] = {}
 
 
 def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
@@ -80,7 +84,9 @@ def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
     expires = options.get("expires", "")
     identities = tuple(line for line in options.get("paths", "").splitlines() if line)
     seconds = float(expires) if expires.replace(".", "", 1).isdecimal() else 0.0
-    return Acceptance(dot, identities, seconds, options.get("reason", ""), options.get("by", ""))
+    return Acceptance(
+        dot, identities, seconds, options.get("reason", ""), options.get("by", ""), non_optimized=options.get(NON_OPTIMIZED) == "yes"
+    )
 
 
 class HealthCollector:
@@ -167,6 +173,7 @@ class HealthCollector:
             allowed_since=context.allowed_since,
             peer_sizes=context.peer_sizes,
             peer_priorities=context.peer_priorities,
+            disk_acceptances=context.disk_acceptances,
             learning=context.learning and told.fresh,
             doing=self.facts.doing,
             answered=self.facts.answered,

@@ -13,6 +13,7 @@ import msgspec
 
 from apply.cells.multipath_map import ToldAcceptance
 from apply.multipathd.topology import clean
+from store.codes.entry import Code
 
 OFF_HOURS = 7 * 24
 """So long what was learned of a LUN outlives its place in the configuration."""
@@ -27,6 +28,21 @@ class Acceptance(msgspec.Struct, frozen=True):
     reason: str = ""
     by: str = ""
     person: str | msgspec.UnsetType = msgspec.UNSET
+    non_optimized: bool = False
+    """Whether the admin also accepted that none of these paths is optimized."""
+
+
+class DiskRecord(msgspec.Struct, frozen=True):
+    """What a node remembers of the disk behind a LUN, so that a restart does not hide a risk to its data.
+
+    `min_size` is the largest size in bytes on which the map and all its paths have agreed, or the lower bound of that size if multipathd
+    rounded it. `size_edit` is the last size acceptance that was used. `serials` and `risks` are as the node last saw them.
+    """
+
+    min_size: int = 0
+    size_edit: str = ""
+    serials: tuple[str, ...] = ()
+    risks: tuple[Code, ...] = ()
 
 
 class Baseline(msgspec.Struct, frozen=True):
@@ -50,6 +66,7 @@ class Baseline(msgspec.Struct, frozen=True):
     agreed: int = 0
     off: tuple[int, int] | None = None
     successors: Mapping[str, tuple[str, ...]] = {}
+    disk: DiskRecord = DiskRecord()
 
     @property
     def source(self) -> str:
@@ -162,7 +179,7 @@ def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
         return msgspec.structs.replace(baseline, applied=acceptance.id)
     before = _union(baseline.identities, baseline.before) if acceptance.expires else ()
     successors = _successors(baseline, acceptance.identities, acceptance.identities) if before else {}
-    return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors)
+    return Baseline(_union((), acceptance.identities), {}, acceptance, before, acceptance.id, successors=successors, disk=baseline.disk)
 
 
 def expire(baseline: Baseline, now: float) -> Baseline:

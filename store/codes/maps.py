@@ -58,15 +58,24 @@ MERGED_LUNS = MAPS.code(
     ERROR,
     "data at risk: its paths lead to different disks",
     "Daten in Gefahr: ihre Pfade führen zu verschiedenen Platten",
-    "stop using it: what is written to one disk is not on the other (`pathmesh node maps NODE` lists the disks); "
-    "then correct the array: no two LUNs may have one WWID",
+    "Until you know the cause, stop using it: data written to one disk is missing on the other. Check on the array that only one LUN "
+    "has this WWID. If it is one disk with a serial number per controller, see `pathmesh lun confirm-disk LUN --dry-run`",
 )
 LUN_SHRUNK = MAPS.code(
     "lun-shrunk",
     ERROR,
-    "data at risk: the LUN became smaller than its map",
-    "Daten in Gefahr: die LUN wurde kleiner als ihre Map",
-    "give it its former size back on the array before anything is written; never resize the map to it",
+    "data at risk: the LUN has become smaller",
+    "Daten in Gefahr: die LUN ist kleiner geworden",
+    "Restore its former size on the array before anything is written, and do not shrink the map. "
+    "If the LUN was shrunk on purpose, see `pathmesh lun accept-size LUN --dry-run`",
+)
+PRODUCT_DIFFERS = MAPS.code(
+    "product-differs",
+    WARNING,
+    "its paths report different product names",
+    "ihre Pfade melden verschiedene Produktnamen",
+    "If the LUN was moved inside its array, rescan its paths on the nodes that show the old name. "
+    "If both names are correct, see `pathmesh lun confirm-disk LUN --dry-run`",
 )
 PATH_SIZES_DIFFER = MAPS.code(
     "path-sizes-differ",
@@ -184,7 +193,7 @@ CONTROLLER_LOST = MAPS.code(
     "native NVMe: a connection is lost",
     "natives NVMe: eine Verbindung ist verloren",
     "Check the network and the array's ports, then run `nvme connect-all`. With `ctrl_loss_tmo -1` the kernel keeps reconnecting. "
-    "If the connection was removed on purpose, run `pathmesh lun accept LUN --node NODE`",
+    "If the connection is no longer needed, disconnect its controller and then run `pathmesh lun accept LUN --node NODE`",
 )
 NAMESPACE_LOST = MAPS.code(
     "namespace-lost",

@@ -26,6 +26,8 @@ TRUST = 3
 registration has a size limit."""
 RECHECK_WWID = 4
 """From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures: see `apply.config.recheck_wwid`."""
+DISK_ACCEPTANCES = 4
+"""From this level on admins can confirm a disk and accept a smaller size: see `apply.health.disk_acceptances`."""
 LEVEL = 4
 """The highest level that this version speaks. What each level brought has a name above."""
 LEVEL_KEY = "cluster/level"

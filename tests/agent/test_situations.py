@@ -170,6 +170,8 @@ def grown(world: World) -> Iterator[None]:
         for number in (1, 2):
             world.see(number)
             world.ask(number, "resize map pool")
+        wait_for("the smaller size is seen", lambda: "lun-shrunk" in said(world.nodes[0], MULTIPATH_MAP, POOL)[2])
+        world.run("lun", "accept-size", "pool")
 
 
 @contextlib.contextmanager

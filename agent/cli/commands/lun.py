@@ -7,6 +7,7 @@ import click
 
 from agent.cli.base import Group, Misuse
 from agent.cli.client import AgentClient, quoted
+from agent.cli.commands.lun_disk import accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.lun_screen import show_lun
@@ -342,6 +343,10 @@ def accept_adapter(console: Console, write: Write) -> None:
         console.say(f"{answer['node']} no longer expects these paths")
     if console.output == "json":
         console.json({**answer, "dry_run": write.dry_run})
+
+
+lun.add_command(accept_size)
+lun.add_command(confirm_disk)
 
 
 def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:

@@ -1,6 +1,7 @@
 """The cell of a map that is expected here and that multipathd does not have, or of which nothing is known. Pure."""
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from apply.cells.multipath_map import MapDetail, UnknownMap, no_paths
 from apply.config.expected_portals import leads_to_session
@@ -32,7 +33,7 @@ _WAS_THERE = frozenset({"healthy", "degraded", "failed"})
 def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baseline, before: Shown | None, busy_since: float | None) -> Cell:
     """The cell of a map that is expected here and not in the answer. A map that was missing already is excused by nothing that goes on."""
     if wwid in topology.unreadable or not topology.complete:
-        return unknown_cell(view, wwid, DAEMON_GARBAGE, before)
+        return unknown_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
     lun = view.model.luns.get(wwid)
     seen = view.seen.get(wwid)
     expected = expectation(view, lun, wwid, baseline)
@@ -44,7 +45,10 @@ def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baselin
         allowed=True,
         paths={**no_paths(), "visible": len(seen.hcil) if seen else 0, "expected": expected.count, "expected_source": expected.source},
         missing_paths=sorted(expected.names),
-        flags=[SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else [],
+        flags=[
+            *view.disk_record(wwid, baseline).risks,
+            *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else []),
+        ],
         baseline=list(baseline.identities),
         acked=baseline.told_acceptance(),
     ).told()
@@ -76,10 +80,18 @@ def _missing_reason(view: HostView, wwid: str) -> Code:
     return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
 
 
-def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None) -> Cell:
+def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None, baseline: Baseline) -> Cell:
     """The cell of a map of which nothing is known now, with what was known last. `code` says why."""
     lun = view.model.luns.get(wwid)
     last = before.last if before is not None and before.last else UNSET
     answered = view.answered if view.topology is None and view.answered else UNSET
     detail = UnknownMap(lun.alias if lun else None, lun is not None and lun.enabled, answered, last)
+    if last is UNSET:  # the agent has restarted since it saw the map
+        record, confirmed = view.disk_record(wwid, baseline), view.disk_acceptance(wwid).confirmation
+        detail = replace(
+            detail,
+            flags=list(record.risks) or UNSET,
+            serials=list(record.serials) or UNSET,
+            confirmed_serials=sorted(confirmed.serials) or UNSET,
+        )
     return Cell(MULTIPATH_MAP, wwid, "unknown", (code,), detail.told(), {}, view.wall)

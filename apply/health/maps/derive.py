@@ -18,6 +18,7 @@ from apply.health.holddown import Shown, as_shown, hold, show, with_history
 from apply.health.maps.absent import absent_cell, unknown_cell
 from apply.health.maps.disk import Disk, look
 from apply.health.maps.present import present_cell
+from apply.health.maps.risks import update_record
 from apply.health.maps.view import HostView
 from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
 from apply.health.path_history import recovery_time
@@ -122,7 +123,7 @@ def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) ->
     if not view.topology.complete:
         for wwid in sorted(memory.shown.keys() - shown.keys()):
             shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,))
-            cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid]))
+            cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid], learned.get(wwid, _NOTHING_LEARNED)))
     if len(cells) > len(present):
         cells.sort(key=attrgetter("id"))
     after = replace(after, paths=seen.paths, suspended=seen.suspended, shown=shown, observed=seen, busy_since=busy_since)
@@ -146,6 +147,10 @@ def _present(
             baseline = learned[wwid] = _learn(view, maps[wwid], before)
         if wwid in view.seen:
             disks[wwid] = look(view.seen[wwid], view.path_sizes.get(wwid, _NO_SIZES), view.sizes.get(wwid), disks.get(wwid))
+            if wwid in view.model.enabled:  # also in maintenance and right after a boot, when paths are not learned
+                record = update_record(baseline.disk, disks[wwid], view.sizes.get(wwid), view.disk_acceptance(wwid))
+                if record is not baseline.disk:
+                    baseline = learned[wwid] = replace(baseline, disk=record)
         else:
             disks.pop(wwid, None)
         told[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), told.get(wwid))
@@ -176,7 +181,7 @@ def _nothing_known(view: HostView, memory: Memory, baselines: Mapping[str, Basel
     known = view.expected_here(view.expected) | (memory.shown.keys() or _learned_here(view, baselines))
     shown = {wwid: show(memory.shown.get(wwid), "unknown", (code,)) for wwid in sorted(known)}
     since = None if code in _ABSENT_DAEMON else memory.busy_since  # one that is started anew has its time anew
-    cells = [unknown_cell(view, wwid, code, found) for wwid, found in shown.items()]
+    cells = [unknown_cell(view, wwid, code, found, baselines.get(wwid, _NOTHING_LEARNED)) for wwid, found in shown.items()]
     return Derived(cells, replace(memory, shown=shown, busy_since=since), baselines)
 
 
@@ -205,6 +210,7 @@ def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None,
         view.outside_map.get(wwid),
         view.peer_sizes.get(wwid),
         view.peer_priorities.get(wwid),
+        view.disk_acceptances.get(wwid),
         view.does_otherwise(wwid),
     )
     if before is not None and before.found is found and before.baseline is baseline and before.disk is disk and before.others == others:

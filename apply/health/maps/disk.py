@@ -1,9 +1,5 @@
-"""Whether the paths of a map lead to one disk, from what each of them says of it. Pure.
+"""What the paths of a map report about the disk behind them. Pure."""
 
-Names of targets, portals and arrays say nothing of that: a mirrored LUN is served by two arrays.
-"""
-
-import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar
@@ -14,12 +10,9 @@ from msgspec import UNSET
 from apply.cells.multipath_map import ListedPath
 from apply.multipathd.topology import Seen, SeenPath, clean, size_bytes, size_range
 from store.codes.entry import Code
-from store.codes.maps import LUN_SHRUNK, MAP_NOT_RESIZED, MERGED_LUNS, MIXED_LUN_NUMBERS, PATH_SIZES_DIFFER
 from store.limits import limit
 
 MOST_VALUES = limit("disk_values")
-_SERIAL_OF_CONTROLLER = re.compile(r"NEXENTA,COMSTAR|FSC,CentricStor|VIOLIN,SAN ARRAY|QUANTUM,F1")
-"""Arrays whose controllers have serial numbers of their own: multipathd's device table groups their paths by it (hwtable.c)."""
 
 Value = TypeVar("Value", str, int)
 
@@ -85,28 +78,6 @@ def told_disk(seen: Seen, exact: Mapping[str, int]) -> SeenDisk:
         path_sizes=_few(set(exact.values()) or {size for text in seen.sizes if (size := size_bytes(text))}),
         lun_numbers=_few({number for path in seen.paths.values() if (number := lun_number(path.hcil)) is not None}),
     )
-
-
-def disk_faults(seen: Seen, told: SeenDisk, sizes: Sizes, map_size: int | None, usual: int | None) -> DiskFaults:
-    """Judge what the paths say, `told` in brief. `map_size` is the map's own size, `usual` the one on which all agreed before, in bytes."""
-    flags = (MIXED_LUN_NUMBERS,) if len(told.lun_numbers) > 1 else ()
-    if merged(seen):
-        return DiskFaults((MERGED_LUNS,), flags=flags)
-    before = usual or map_size
-    if before and any(high < before for _, high in sizes):
-        return DiskFaults((LUN_SHRUNK,), flags=flags)
-    if len(sizes) > 1:
-        return DiskFaults(faults=(PATH_SIZES_DIFFER,), flags=flags)
-    if map_size and any(low > map_size for low, _ in sizes):
-        return DiskFaults(faults=(MAP_NOT_RESIZED,), flags=flags)
-    return DiskFaults(flags=flags)
-
-
-def merged(seen: Seen) -> bool:
-    """Whether paths with one WWID lead to different disks."""
-    if len(seen.products) > 1:
-        return True
-    return len(seen.serials) > 1 and not _SERIAL_OF_CONTROLLER.match(f"{seen.vendor},{seen.product}")
 
 
 def agreed_size(sizes: Sizes, map_size: int | None) -> int | None:

@@ -13,9 +13,10 @@ from apply.config.model import Lun
 from apply.health.classify import SERVING, MapState, PathClass, PathExpectation, Verdict, map_verdict, queueing
 from apply.health.expected import Baseline, Compared
 from apply.health.identity import single_failure_domain
-from apply.health.maps.disk import Disk, DiskFaults, array_name, differs, disk_faults, with_disk
+from apply.health.maps.disk import Disk, DiskFaults, array_name, differs, with_disk
 from apply.health.maps.expectation import compared, expectation
 from apply.health.maps.priorities import better_group, is_optimized
+from apply.health.maps.risks import disk_faults, pending_size
 from apply.health.maps.view import HostView
 from apply.health.observation import MapView
 from apply.multipathd.topology import clean
@@ -53,7 +54,7 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
     managed = lun if lun is not None and lun.enabled else None
     present = [path.id for path in found.paths]
     expected = expectation(view, managed, wwid, baseline, present)
-    on_disk = disk_faults(disk.seen, disk.told, disk.sizes, view.sizes.get(wwid), disk.size) if disk is not None else DiskFaults()
+    on_disk = disk_faults(disk, view.sizes.get(wwid), view.disk_record(wwid, baseline), view.disk_acceptance(wwid))
     switch_to = better_group(found)
     left_out = _left_out(view, wwid, expected.names.difference(present))
     verdict = map_verdict(
@@ -68,7 +69,7 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
         expected,
         suspended=found.suspended,
         unsafe=on_disk.unsafe,
-        optimized=is_optimized(found, _known_priority(view, wwid, baseline)),
+        optimized=is_optimized(found, _known_priority(view, wwid, baseline), accepted=_accepts_non_optimized(baseline)),
     )
     flags = _flags(view, found, expected, verdict, baseline, on_disk)
     state, reasons = verdict.state.value, verdict.reasons
@@ -101,6 +102,10 @@ def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
     map_size = view.sizes.get(wwid, 0)
     outside = view.outside_map.get(wwid, {})
     return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
+
+
+def _accepts_non_optimized(baseline: Baseline) -> bool:
+    return baseline.accepted is not None and baseline.accepted.non_optimized and baseline.source == "accepted"
 
 
 def _known_priority(view: HostView, wwid: str, baseline: Baseline) -> int:
@@ -141,6 +146,8 @@ def _detail(
         listed = [
             with_disk(path, disk.seen.paths.get(dev), disk.exact.get(dev), disk.told) for path, dev in zip(listed, devices, strict=False)
         ]
+    accepted = view.disk_acceptance(wwid)
+    accepted_size = pending_size(disk, view.disk_record(wwid, baseline), accepted) if disk is not None else None
     count = [path.cls for path in found.paths].count
     return MapDetail(
         alias=None if found.map.name == wwid else clean(found.map.name),
@@ -162,6 +169,9 @@ def _detail(
         queueing=queueing(found.map),
         path_list=listed,
         **(disk.told._asdict() if disk is not None else {}),
+        confirmed_serials=sorted(accepted.confirmation.serials) or UNSET,
+        confirmed_products=sorted(accepted.confirmation.products) or UNSET,
+        accepted_size=accepted_size or UNSET,
         baseline=list(baseline.identities),
         priority=baseline.priority or UNSET,
         read_only=_READ_ONLY.get(found.map.write_prot, UNSET),

@@ -16,10 +16,13 @@ _OTHERS = frozenset({10, 5, 10 + _PREFERRED, 5 + _PREFERRED})
 """A path that is checked as ready is not standby (1): who has such a priority there got it from another prioritizer."""
 
 
-def is_optimized(found: MapView, known: int) -> bool:
-    """Whether I/O goes by the best paths that the LUN has. `known` is the highest priority known of it, 0 if none is."""
+def is_optimized(found: MapView, known: int, *, accepted: bool = False) -> bool:
+    """Whether I/O goes by the best paths that the LUN has. `known` is the highest priority known of it, 0 if none is.
+
+    If an admin has `accepted` non-optimized paths, only a drop in priority since then counts.
+    """
     priorities = _priorities(found.paths)
-    return not priorities or _has_optimized(found, priorities, known)
+    return not priorities or _has_optimized(found, priorities, known) or (accepted and 2 * max(priorities) > known)
 
 
 def better_group(found: MapView) -> int | None:

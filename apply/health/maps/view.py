@@ -7,6 +7,8 @@ from msgspec import Struct, field
 
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model
+from apply.health.expected import Baseline, DiskRecord
+from apply.health.maps.risks import NOTHING_ACCEPTED, DiskAcceptance
 from apply.health.outcome import ApplyOutcome
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.topology import Seen, Topology
@@ -44,6 +46,7 @@ class HostView(Struct, frozen=True):
     allowed_since: Mapping[str, float] = {}
     peer_sizes: Mapping[str, tuple[int, ...]] = {}
     peer_priorities: Mapping[str, int] = {}
+    disk_acceptances: Mapping[str, DiskAcceptance] = {}
     learning: bool = True
     sessions: frozenset[tuple[str, str]] = frozenset()
     doing: str = ""
@@ -57,7 +60,25 @@ class HostView(Struct, frozen=True):
     def by_lun(self) -> list[Mapping[str, object]]:
         """All that is known here of single LUNs beside their maps, and that the cell of a map may go by."""
         differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
-        return [self.model.luns, self.seen, self.sizes, self.path_sizes, self.outside_map, self.peer_sizes, self.peer_priorities, differing]
+        return [
+            self.model.luns,
+            self.seen,
+            self.sizes,
+            self.path_sizes,
+            self.outside_map,
+            self.peer_sizes,
+            self.peer_priorities,
+            self.disk_acceptances,
+            differing,
+        ]
+
+    def disk_acceptance(self, wwid: str) -> DiskAcceptance:
+        """Return what admins have accepted for the disk behind a LUN."""
+        return self.disk_acceptances.get(wwid, NOTHING_ACCEPTED)
+
+    def disk_record(self, wwid: str, baseline: Baseline) -> DiskRecord:
+        """Return what is remembered of a LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
+        return baseline.disk if wwid in self.model.enabled else DiskRecord()
 
     def may_carry(self, lun: Lun) -> bool:
         """Whether a LUN may have a map on this node."""

@@ -46,10 +46,10 @@ def test_two_disks_on_one_node_are_a_fault_of_the_lun(judged: Any, other: dict[s
     assert [(each.code, each.nodes) for each in row.findings] == [("merged-luns", ("n2",))]
 
 
-def test_a_node_that_is_away_or_rests_is_compared_with_nobody(judged: Any) -> None:
+def test_a_node_in_maintenance_is_not_compared_and_neither_is_the_size_of_an_offline_node(judged: Any) -> None:
     other = seen(serials=["S2"], size_bytes=MIB)
     assert judged({"n1": seen(), "n2": other}, expected=("n1", "n2"), resting=("n2",)).state is RollUp.HEALTHY
-    row = judged({"n1": seen(), "n2": other}, expected=("n1", "n2"), away={"n2": Reporter.OFFLINE})
+    row = judged({"n1": seen(), "n2": seen(size_bytes=MIB)}, expected=("n1", "n2"), away={"n2": Reporter.OFFLINE})
     assert row.state is RollUp.UNKNOWN and states(row) == {"n1": "healthy", "n2": "unknown"}
 
 

@@ -34,6 +34,7 @@ def judged(found: Cell) -> tuple[str, tuple[str, ...], list[str]]:
         ("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN1 PURE,FA", ("healthy", (), [])),
         ("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN2 PURE,FA", ("failed", ("merged-luns",), ["merged-luns"])),
         ("0:0:0:1 64G SN1 PURE,FA", "1:0:0:1 64G SN1 NETAPP,LUN", ("failed", ("merged-luns",), ["merged-luns"])),
+        ("0:0:0:1 64G SN1 DGC,RAID5", "1:0:0:1 64G SN1 DGC,VRAID", ("degraded", ("product-differs",), [])),
         ("0:0:0:1 64G SN1 SITE-A,FA", "1:0:0:1 64G SN1 SITE-B,FA", ("healthy", (), [])),
         ("0:0:0:1 64G SN1 NEXENTA,COMSTAR", "1:0:0:1 64G SN2 NEXENTA,COMSTAR", ("healthy", (), [])),
         ("0:0:0:1 64G SN1 PURE,FA,6.3", "1:0:0:1 64G SN1 PURE,FA,6.4", ("healthy", (), [])),
@@ -78,11 +79,11 @@ def test_the_kernel_knows_what_the_daemon_rounds_away() -> None:
     assert [path["size_bytes"] for path in cell(polls[1]).detail["path_list"]] == [more, usual]
 
 
-def test_a_lun_that_shrank_is_well_once_all_agree_again() -> None:
+def test_a_lun_that_shrank_stays_at_risk_when_its_map_is_cut_to_the_new_size() -> None:
     small, usual = "0:0:0:1 32G SN1 PURE,FA", "0:0:0:1 64G SN1 PURE,FA"
     steps = [(usual, 64), (small, 64), (small, 32), (small, 32)]
     polls = poll(*(view(BOTH, 10.0 * n, sizes={W: size << 30}, **said(text, text)) for n, (text, size) in enumerate(steps)))
-    assert [cell(one).state for one in polls] == ["healthy", "failed", "failed", "healthy"]
+    assert [cell(one).state for one in polls] == ["healthy", "failed", "failed", "failed"]
 
 
 def test_what_the_paths_say_is_told_and_by_path_where_they_differ() -> None:

@@ -10,8 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apply.config.model import Lun, Storage
+from apply.health.disk_identity import Confirmation
 from apply.health.expected import Baseline
 from apply.health.maps.derive import Memory, Rest, derive
+from apply.health.maps.risks import DiskAcceptance
 from apply.health.maps.view import same_for_health
 from apply.health.observation import NOT_OBSERVED
 from apply.health.outcome import ApplyOutcome, ApplyState
@@ -71,6 +73,7 @@ CHANGES: dict[str, list[Any]] = {
     "sizes": [{W: 64 << 30}, {W: 128 << 30}],
     "path_sizes": [{W: {"sda": 32 << 30}}],
     "peer_sizes": [{W: (2, 2)}, {W: (4, 4)}],
+    "disk_acceptances": [{W: DiskAcceptance(Confirmation(frozenset({"S1", "S2"})), 32 << 30, "a:1")}],
     "peer_priorities": [{W: 500}],
     "sessions": [frozenset({(IQN, "10.0.0.7:3260")})],
     "learning": [False, True],

@@ -1,0 +1,80 @@
+"""The operations that end a "data at risk" error of a LUN: confirming that it is one disk, and accepting its smaller size."""
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+from starlette.requests import Request
+from starlette.responses import Response
+
+from agent.api.requests import body_as, flag, json_response
+from agent.api.routes import DRY, Access, Operation
+from agent.edits.disks import accept_size, confirm_disk
+from agent.judgement.disks import identity_of
+from agent.node import Node
+from agent.picture.lun_names import lun_names
+from apply.health.disk_identity import Confirmation
+
+
+class ShownDisk(msgspec.Struct, forbid_unknown_fields=True):
+    """The serial numbers and product names that a dry run returned."""
+
+    serials: list[str]
+    products: list[str]
+
+
+class ConfirmDiskBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `shown`, the request is refused unless the nodes still report exactly these values."""
+
+    shown: ShownDisk | None = None
+    reason: Annotated[str, Meta(max_length=4096)] = ""
+
+
+class AcceptSizeBody(msgspec.Struct, forbid_unknown_fields=True):
+    """With `size_bytes`, the request is refused unless the LUN has shrunk to exactly this size."""
+
+    size_bytes: int | None = None
+    reason: Annotated[str, Meta(max_length=4096)] = ""
+
+
+async def post_confirm_disk(node: Node, request: Request) -> Response:
+    """The answer lists the confirmed values as `shown`, and what each node reports as `nodes`."""
+    body, dry_run = await body_as(request, ConfirmDiskBody), flag(request, "dry_run")
+    wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
+    shown = Confirmation(frozenset(body.shown.serials), frozenset(body.shown.products)) if body.shown else None
+    done = await confirm_disk(node.picture, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
+    nodes = {name: {key: sorted(values) for key, values in identity_of([disk])._asdict().items()} for name, disk in done.disks.items()}
+    confirmed = {key: sorted(values) for key, values in done.confirmation._asdict().items()}
+    edit = str(done.edit) if done.edit else None
+    return json_response({"wwid": wwid, "shown": confirmed, "nodes": nodes, "edit": edit, "dry_run": dry_run})
+
+
+async def post_accept_size(node: Node, request: Request) -> Response:
+    """The answer has the accepted `size_bytes`, and the current size of each node's map as `map_sizes`. No map is resized."""
+    body, dry_run = await body_as(request, AcceptSizeBody), flag(request, "dry_run")
+    wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
+    done = await accept_size(node.picture, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
+    edit = str(done.edit) if done.edit else None
+    return json_response({"wwid": wwid, "size_bytes": done.size, "map_sizes": done.map_sizes, "edit": edit, "dry_run": dry_run})
+
+
+OPERATIONS = (
+    Operation(
+        "POST",
+        "/v1/luns/{wwid}/confirm-disk",
+        post_confirm_disk,
+        "Confirm that the serial numbers of a LUN belong to one disk",
+        Access.WRITE,
+        ConfirmDiskBody,
+        query=DRY,
+    ),
+    Operation(
+        "POST",
+        "/v1/luns/{wwid}/accept-size",
+        post_accept_size,
+        "Accept the size to which a LUN has shrunk",
+        Access.WRITE,
+        AcceptSizeBody,
+        query=DRY,
+    ),
+)

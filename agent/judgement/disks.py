@@ -1,0 +1,125 @@
+"""The comparison of what all nodes report about the disk behind one WWID: its identity and its size. Pure.
+
+Data stays at risk until a node sees that the risk is over. The last report of a node therefore still counts while its agent or its
+multipathd is down.
+"""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import NamedTuple
+
+from apply.health.disk_identity import Confirmation, Mismatch, compare_disks, normalized
+from store.codes.entry import Code
+from store.codes.maps import LUN_SHRUNK, MERGED_LUNS
+from store.health.detail import Detail
+
+AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
+_NAMED = 4
+
+
+class DiskDetail(Detail, frozen=True):
+    """The fields of a map's detail that describe its disk; see `apply.cells.multipath_map.MapDetail`."""
+
+    vendor: str = ""
+    product: str = ""
+    serials: Sequence[str] = []
+    vendors: Sequence[str] = []
+    products: Sequence[str] = []
+    size_bytes: int | None = None
+    flags: Sequence[Code] = []
+    confirmed_serials: Sequence[str] = []
+    confirmed_products: Sequence[str] = []
+    accepted_size: int = 0
+
+    def describes_same_disk(self, other: "DiskDetail") -> bool:
+        """Return whether both have exactly the same serial numbers and product names."""
+        return self.serials == other.serials and self.products == other.products and self.product == other.product
+
+
+class DiskReport(NamedTuple):
+    """One node's report: the disk, and the risks that the node found itself. `current` is false if it cannot see the map now."""
+
+    disk: DiskDetail
+    risks: frozenset[Code]
+    current: bool
+
+
+class Identity(NamedTuple):
+    """Everything that a set of nodes reports about the identity of the disk."""
+
+    serials: frozenset[str]
+    vendors: frozenset[str]
+    products: frozenset[str]
+
+
+class DiskComparison(NamedTuple):
+    """The nodes that each problem concerns.
+
+    `merging` have paths to several disks. `apart` see one disk each, but not the same one. `renamed` differ in the product name only.
+    `shrunk` saw the LUN become smaller, or still use the former size although another node has adopted the accepted smaller one.
+    """
+
+    merging: set[str]
+    apart: set[str]
+    renamed: set[str]
+    shrunk: set[str]
+
+
+def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]) -> DiskComparison:
+    """Compare the reports of all nodes. The `excluded` nodes are judged on their own and compared with no other node."""
+    confirmations = _confirmations(reports.values())
+    merging = {node for node, report in reports.items() if _is_merging(report, confirmations)}
+    compared = {node: report for node, report in reports.items() if node not in excluded and node not in merging}
+    current = {node: report for node, report in compared.items() if report.current}
+    apart = _differing(compared, Mismatch.DISKS, confirmations)
+    renamed = set() if apart else _differing(current, Mismatch.PRODUCT_NAME, confirmations)
+    sizes = {report.disk.size_bytes for report in compared.values()}
+    shrunk = {node for node, report in reports.items() if LUN_SHRUNK in report.risks}
+    shrunk |= {node for node, report in current.items() if report.disk.accepted_size and report.disk.accepted_size in sizes}
+    return DiskComparison(merging, apart, renamed, shrunk)
+
+
+def identity_of(disks: Collection[DiskDetail]) -> Identity:
+    """Return the serial numbers and names that any of these reports contains."""
+    return Identity(
+        normalized({serial for disk in disks for serial in disk.serials}),
+        normalized({vendor for disk in disks for vendor in disk.vendors or [disk.vendor]}),
+        normalized({product for disk in disks for product in disk.products or [disk.product]}),
+    )
+
+
+def describe_disks(reports: Mapping[str, DiskReport], nodes: Iterable[str]) -> str:
+    """Return which disk each of these nodes sees. One node of each disk comes first, so that the difference is always shown."""
+    descriptions = {node: _describe(reports[node].disk) for node in sorted(nodes)}
+    first_nodes = {text: node for node, text in reversed(descriptions.items())}.values()
+    named = sorted(sorted(descriptions, key=lambda node: node not in first_nodes)[:_NAMED])
+    return "; ".join(f"{node} {descriptions[node]}" for node in named)
+
+
+def _confirmations(reports: Collection[DiskReport]) -> set[Confirmation]:
+    """Return the confirmations in force. An unreachable node may have missed a withdrawal, so current reports take precedence."""
+    disks = [report.disk for report in reports if report.current] or [report.disk for report in reports]
+    return {Confirmation(frozenset(disk.confirmed_serials), frozenset(disk.confirmed_products)) for disk in disks}
+
+
+def _is_merging(report: DiskReport, confirmations: Collection[Confirmation]) -> bool:
+    flagged = MERGED_LUNS in report.risks
+    if report.current:
+        return flagged or (len(report.disk.serials) > 1 and compare_disks(*identity_of([report.disk]), confirmations) is Mismatch.DISKS)
+    if not flagged:
+        return False
+    identity = identity_of([report.disk])
+    confirmed_since = any(identity.serials <= each.serials and identity.products <= each.products for each in confirmations)
+    return not (identity.serials and confirmed_since)
+
+
+def _differing(reports: Mapping[str, DiskReport], mismatch: Mismatch, confirmations: Collection[Confirmation]) -> set[str]:
+    """Return the nodes that take part in the comparison, if it ends with this kind of mismatch."""
+    disks = [report.disk for report in reports.values()]
+    if all(disk.describes_same_disk(disks[0]) for disk in disks) or compare_disks(*identity_of(disks), confirmations) is not mismatch:
+        return set()
+    return {node for node, report in reports.items() if _describe(report.disk)}
+
+
+def _describe(disk: DiskDetail) -> str:
+    serials = ", ".join(sorted(normalized(disk.serials)))
+    return " ".join(f"{disk.vendor} {disk.product} {'serial number' if serials else ''} {serials}".split())

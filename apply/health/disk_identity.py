@@ -1,0 +1,57 @@
+"""Whether the serial numbers and names reported for one WWID describe one disk. Pure.
+
+One rule serves both comparisons: the paths of a node with each other, and the nodes of the cluster with each other.
+"""
+
+import re
+from collections.abc import Collection, Iterable
+from enum import Enum
+from typing import NamedTuple
+
+from apply.multipathd.topology import clean
+
+_SERIAL_PER_CONTROLLER = re.compile(
+    # multipathd's device table (hwtable.c) groups the paths of these arrays by serial number.
+    r"NEXENTA,COMSTAR|FSC,CentricStor|VIOLIN,SAN ARRAY|QUANTUM,F1"
+    # NetApp E-Series, and the same controllers under other brands.
+    r"|[^,]*,INF-01-00|DELL,MD3|LENOVO,DE_Series|FUJITSU,ETERNUS_AHB|SGI,(IS|TP9[3457]00)|STK,(OPENstorage D280|FLEXLINE 380)"
+    r"|IBM,(1722|1724|1726|1742|1746|1813|1814|1815|1818|3526|3542|3552)|SUN,(CSM[12]00_R|LCSM100_|STK6580_6780|SUN_6180)"
+)
+"""Matches `VENDOR,PRODUCT` of arrays on which a path reports the serial number of its controller instead of the LUN's."""
+
+
+class Confirmation(NamedTuple):
+    """An admin's confirmation that these serial numbers and product names belong to one disk."""
+
+    serials: frozenset[str] = frozenset()
+    products: frozenset[str] = frozenset()
+
+
+class Mismatch(Enum):
+    """The result of a comparison."""
+
+    NONE = "one disk"
+    PRODUCT_NAME = "only the product name differs, as it does after a LUN was moved inside some arrays"
+    DISKS = "different disks"
+
+
+def compare_disks(
+    serials: frozenset[str], vendors: frozenset[str], products: frozenset[str], confirmations: Collection[Confirmation]
+) -> Mismatch:
+    """Compare all `normalized` values that are reported for one WWID. The vendor alone may differ: mirrored arrays do that."""
+    if len(serials) > 1 and not has_serial_per_controller(vendors, products) and not any(serials <= each.serials for each in confirmations):
+        return Mismatch.DISKS
+    if len(products) < 2 or any(products <= each.products for each in confirmations):
+        return Mismatch.NONE
+    return Mismatch.DISKS if len(vendors) > 1 else Mismatch.PRODUCT_NAME
+
+
+def has_serial_per_controller(vendors: Collection[str], products: Collection[str]) -> bool:
+    """Return whether all of these names belong to arrays that are known to report one serial number per controller."""
+    names = [f"{vendor},{product}" for vendor in vendors for product in products]
+    return bool(names) and all(map(_SERIAL_PER_CONTROLLER.match, names))
+
+
+def normalized(values: Iterable[str]) -> frozenset[str]:
+    """Return the non-empty values without their padding, which differs between releases of multipath-tools."""
+    return frozenset(filter(None, (" ".join(clean(value).split()) for value in values)))
