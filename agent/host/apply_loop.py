@@ -3,6 +3,7 @@
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -28,7 +29,7 @@ from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
+from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
 from store.codes.trust import EDITS_FELL
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
@@ -41,6 +42,8 @@ CHECK_SECONDS = 60.0
 """How often a host that is in sync is read back, so that a change by hand is seen."""
 HELD_SECONDS = 10.0
 """How often a host that may not be changed now looks whether it may."""
+AT_RISK_SECONDS = 5.0
+"""How often an apply that waits for the sizes of a map checks them again."""
 _HOST = "host"
 _PURGE = "purge"
 
@@ -61,7 +64,7 @@ class ApplyLoop:
         knowledge: Knowledge,
         *,
         tools_version: Callable[[], Awaitable[Version | None]],
-        host_files: Callable[[], Collection[str]],
+        host_files: Callable[[], Collection[str]] = tuple,
         retell: Callable[[ConfigView], None],
     ) -> None:
         """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for.
@@ -82,6 +85,8 @@ class ApplyLoop:
         self._backoff = Backoff()
         self._applied: asyncio.Future[None] | None = None
         self._force = False
+        self._may_harm = False
+        """Whether the next apply was requested with `--force`."""
         self._purging = False
         """Everything of ours is to go from this host, whatever the configuration says."""
         self._applied_clock: Mapping[str, int] = {}
@@ -103,8 +108,14 @@ class ApplyLoop:
         if self._applied is not None and not self._applied.done():
             self._applied.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
-    async def apply_now(self) -> dict[str, Any]:
-        """Apply again at once, whatever the last outcome was; returns the new one, as the apply cell will tell it."""
+    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+        """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
+
+        With `may_harm`, this one apply does not wait for maps that it would damage.
+        """
+        while may_harm and self._applied is not None and not self._applied.done():
+            await asyncio.shield(self._applied)  # an apply that is already under way would not be forced
+        self._may_harm |= may_harm
         if self._applied is None or self._applied.done():
             self._applied = asyncio.get_running_loop().create_future()
         self._force = True
@@ -184,6 +195,7 @@ class ApplyLoop:
         """One reconcile; returns the seconds until the next one is due by itself."""
         config = self._picture.config
         force, self._force = self._force, False
+        may_harm, self._may_harm = self._may_harm, False
         moved, self._moved = self._moved, False
         waiting = self._applied if force else None
         digest = config.apply_digest
@@ -194,11 +206,7 @@ class ApplyLoop:
             if wanted is None:
                 held = held or ApplyError(EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is")
             config = wanted or config
-            outcome = (
-                self._unchanged(digest, held)
-                if held is not None
-                else await self._reconciler.converge(await self._desired(config, told=force), force=force)
-            )
+            outcome = self._unchanged(digest, held) if held is not None else await self._converge(config, force=force, may_harm=may_harm)
             if (
                 held is None
                 and not self._purging
@@ -224,9 +232,18 @@ class ApplyLoop:
         if held is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
             self._backoff = self._backoff.succeeded(digest)
             return CHECK_SECONDS if held is None else HELD_SECONDS
+        if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
+            return AT_RISK_SECONDS
         self._backoff = self._backoff.failed(digest)
         waits = outcome.state is ApplyState.TEARDOWN  # nothing failed: something is in use, and may be no more at any time
         return min(self._backoff.seconds, CHECK_SECONDS) if waits else self._backoff.seconds
+
+    async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
+        desired = await self._desired(config, told=force)
+        if may_harm:
+            log.warning("applying with --force: maps whose paths differ in size or whose LUN has shrunk may be damaged")
+            desired = replace(desired, may_harm=True)
+        return await self._reconciler.converge(desired, force=force)
 
     def _unchanged(self, digest: str, why: ApplyError) -> ApplyOutcome:
         """The outcome when nothing is applied."""
@@ -248,6 +265,9 @@ class ApplyLoop:
         self._state.outcome = outcome
         if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
             log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])
+        for note in outcome.notes:
+            if note.code in (MAP_CHANGED, MAP_HARMED) and (before is None or note not in before.notes):
+                log.warning("side effect of an apply", code=note.code, why=note.message)
         alike = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
         if untouched is self._picture.config and alike:
             self._retell(untouched)

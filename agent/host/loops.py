@@ -46,6 +46,7 @@ from apply.multipathd.control import Timing
 from apply.multipathd.readings import Readings
 from apply.reconcile.attempt import Preview
 from apply.reconcile.reconciler import Reconciler
+from apply.volumes.direct_use import direct_use
 from apply.volumes.in_use import HostInUse
 from gossip.engine import Engine
 from gossip.events import Publish
@@ -88,6 +89,9 @@ class Host:
             attached=devices.attached_wwids,
             udev=Udev(programs) if multipath.udev == "auto" else NoUdev(),
             facts=devices,
+            sizes=Sysfs(),  # not `devices`, whose cache of sizes the poll uses from another thread
+            direct_use=direct_use,
+            node=name,
             accept_renames=multipath.accept_renames,
             timing=Timing(reconfigure=float(multipath.reconfigure_timeout_seconds)),
         )
@@ -186,9 +190,9 @@ class Host:
         finally:
             self._applying.stopped()
 
-    async def apply_now(self) -> dict[str, Any]:
-        """Apply again at once, whatever the last outcome was; returns the new one, as the apply cell will tell it."""
-        return await self._applying.apply_now()
+    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+        """Apply again immediately: see `ApplyLoop.apply_now`."""
+        return await self._applying.apply_now(may_harm=may_harm)
 
     async def purge(self) -> dict[str, Any]:
         """Take everything of ours from this host: see `ApplyLoop.purge`."""

@@ -6,7 +6,7 @@ from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.health.outcome import ApplyState
 from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding
-from store.codes.host import APPLY_BEHIND
+from store.codes.host import APPLY_BEHIND, MAP_AT_RISK
 from store.codes.table import TABLE, advice, explain, matters
 from store.health.matrix import CellState, Expectation, Judged, ShownCell
 
@@ -27,7 +27,8 @@ def judge_apply(_id: str, shown: Mapping[str, ShownCell], _expectation: Expectat
             errors, notes = [each for each in errors if each is not why], [each for each in notes if each is not why]
             found.setdefault(_behind(why), []).append(node)
         for fault in errors:
-            found.setdefault((Code(fault.code), Severity.ERROR, fault.message, _hint(fault)), []).append(node)
+            severity = TABLE[MAP_AT_RISK].severity if fault.code == MAP_AT_RISK else Severity.ERROR  # waiting is not a failure
+            found.setdefault((Code(fault.code), severity, fault.message, _hint(fault)), []).append(node)
         for note in notes:
             found.setdefault((Code(note.code), TABLE[Code(note.code)].severity, note.message, _hint(note)), []).append(node)
     return Judged(shown, tuple(Finding(*told, About.NODE, (), tuple(nodes)) for told, nodes in found.items()))

@@ -9,7 +9,7 @@ is never used twice, tells one device of a name from the next one.
 
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -87,6 +87,11 @@ class Sysfs:
             self._known.pop(name, None)  # an apply may look at the same time, in another thread
         found = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
         return {name: device.wwid for name, device in found if device is not None and device.wwid}
+
+    def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
+        """Return the WWID of each SCSI disk that is not in `known`, by device name. It is not cached, because a rescan can change it."""
+        names = (name for name in self._inodes() if name.startswith("sd") and name not in known)
+        return {name: wwid for name in names if (wwid := _canonical(_attribute(f"{self._devices}/{name}/device/wwid")))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
         """The iSCSI sessions that are logged in."""

@@ -10,9 +10,11 @@ from typing import TypeVar
 from apply.multipathd.client import CommandFailed, DaemonGarbage, DaemonTimeout
 from apply.multipathd.facts import Asks, Version, read_version
 from apply.multipathd.readings import Readings
+from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, Snapshot, parse_snapshot
 from apply.multipathd.topology import PATHS_COMMAND, Live
 from apply.multipathd.topology import parse as parse_maps
 from apply.syntax.blocks import read_blocks
+from apply.syntax.reader import Statement, read
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError
 
@@ -95,6 +97,19 @@ class Daemon:
         live = Live(pid, config, topology, self._readings.paths.read(paths))
         return self.last if self.last is not None and self.last.config is config and self.last == live else live
 
+    async def snapshot(self) -> Snapshot:
+        """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
+        with self._conversation() as daemon:
+            maps, paths = await daemon.ask(MAP_STATES_COMMAND), await daemon.ask(PATH_STATES_COMMAND)
+        snapshot = await asyncio.to_thread(parse_snapshot, maps, paths)
+        if not snapshot.maps and maps.strip() not in ("", "ok"):
+            raise DaemonGarbage(f"multipathd's answer to `{MAP_STATES_COMMAND}` cannot be parsed")
+        return snapshot
+
+    async def config(self) -> Statement:
+        """Return the effective configuration with all built-in device entries. Raises MultipathdError."""
+        return await asyncio.to_thread(read, await self._client.ask("show config"))
+
     async def ask(self, question: str) -> str:
         """The answer to one question. Raises MultipathdError."""
         return await self._client.ask(question)
@@ -130,6 +145,14 @@ class Daemon:
             return False
         ended = await self._done(f'disablequeueing map "{name}"')
         return await self._done(f'restorequeueing map "{name}"') and ended
+
+    async def disable_queueing(self, name: str) -> bool:
+        """Repeat an admin's `disablequeueing`; return False if multipathd refuses. Raises MultipathdError."""
+        return await self._done(f'disablequeueing map "{name}"')
+
+    async def add_map(self, wwid: str) -> bool:
+        """Create the map of a LUN from its paths; return False if multipathd refuses. Raises MultipathdError."""
+        return await self._done(f'add map "{wwid}"')
 
     async def _serves(self, name: str) -> bool:
         """Whether a path of a map serves I/O at this moment; the daemon's count of paths has the standby ones in it."""

@@ -17,6 +17,7 @@ from apply.reconcile.plan import Desired, Plan, names_to_free
 from apply.reconcile.verify import Findings, working_maps
 from apply.syntax.reader import Statement, read
 from store.codes.host import INTERNAL, PRUNE_DEFERRED, RESTART_REQUIRED
+from store.document import beyond
 from store.errors import PathmeshError, UnavailableError
 
 
@@ -27,6 +28,9 @@ class Attempt:
     `saved` is what a roll-back puts back. `kept_names` are names of maps whose LUNs are configured no more, by WWID, and what
     uses each. Of maps that never were, `noted` are the names that our files kept so far, and `others` get a line in the allow-list that
     is not ours. `queueing` are the LUNs that keep their `no_path_retry` as yet, by WWID.
+
+    `reassigned` are removed LUNs whose alias another LUN is to get, by WWID, each with what still uses its map (empty if nothing does).
+    `sacrificed` are the maps that a forced apply may damage.
     """
 
     desired: Desired
@@ -48,6 +52,8 @@ class Attempt:
     deferred: tuple[ApplyError, ...] = ()
     notes: list[ApplyError] = field(default_factory=list)
     changed: bool = False
+    reassigned: Mapping[str, str] = field(default_factory=dict)
+    sacrificed: frozenset[str] = frozenset()
 
     @property
     def open(self) -> Journal:
@@ -87,6 +93,15 @@ class Attempt:
         return (*self.deferred, *names)
 
     @property
+    def to_free(self) -> frozenset[str]:
+        """The LUNs whose maps must give up their names before other LUNs can get them."""
+        if self.before is None:
+            return frozenset()
+        known = self.saved_main.luns
+        arriving = {wwid for wwid in beyond(self.names, self.before.names) if wwid in self.before.seen or wwid not in known}
+        return names_to_free(self.names, self.before.names, arriving, {wwid for wwid, use in self.reassigned.items() if not use})
+
+    @property
     def frees(self) -> bool:
         """Whether a LUN has the name that another one is to have: then names are taken away first, though all files may be as they should.
 
@@ -96,19 +111,22 @@ class Attempt:
         if self.main is None or self.before is None:
             return False
         names, given = self.before.names, self.before.luns
-        waiting = names_to_free(self.names, names)
-        return any(self.plan.touches or given.get(wwid, {}).get("alias") != names[wwid] for wwid in waiting)
+        return any(self.plan.touches or given.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
 
     @property
     def must_tell(self) -> bool:
         """Whether the daemon has to read its files, for what this attempt writes or for what an interrupted one may have."""
         return self.plan.touches or self.remembered.journal is not None or bool(self.remembered.pruning) or self.frees
 
+    @property
+    def reconfigures(self) -> bool:
+        """Whether this attempt runs `reconfigure`, for its files or for lines that it removes from the allow-list."""
+        return self.must_tell or bool(self.ready)
+
 
 def neutral_main(attempt: Attempt, main: RenderedFile) -> RenderedFile:
     """The main file in which the LUNs whose names others take have none."""
-    live = attempt.before.names if attempt.before else {}
-    text = attempt.desired.rendered.main.without_aliases(names_to_free(attempt.names, live)).text()
+    text = attempt.desired.rendered.main.without_aliases(attempt.to_free).text()
     return replace(main, content=with_body(main.content, text))
 
 
@@ -118,7 +136,7 @@ def intent(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -
     takes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.ready)
     changes = attempt.plan.touches or takes_lines or attempt.frees
     heard = old is not None and old.told and old.desired == attempt.desired.digest and not changes
-    leaving = set(attempt.ready)  # what waits is still in use
+    leaving = attempt.sacrificed.union(attempt.ready)  # what waits is still in use
     worked = {**(working_maps(attempt.before) if attempt.before else {}), **(old.working if old else {})}
     return Journal(
         attempt.desired.digest,
@@ -137,7 +155,7 @@ def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[s
     wanted = attempt.desired.rendered.files.get(name)
     if wanted is not None:
         known.append(sha256(wanted.content))
-        if name == MAIN and attempt.before and names_to_free(attempt.names, attempt.before.names):
+        if name == MAIN and attempt.to_free:
             known.append(sha256(neutral_main(attempt, wanted).content))
     return tuple(reversed([*dict.fromkeys(reversed(known))][:KNOWN_HASHES]))
 

@@ -29,7 +29,8 @@ class Desired:
     `kept` are WWIDs whose lines must stay although they are not allow-listed any more, and why. `empty`: nothing is configured at all, so
     everything of ours goes. `needed`: something is expected on this node; if not, an absent package is no fault. `fault` says why it could
     not be found out which tools to render for: then nothing is written. `rendering` renders the same anew with the names of maps (by WWID)
-    that have to stay on this host; without it none does.
+    that have to stay on this host; without it none does. `may_harm` is set by `apply --now --force`: the apply does not wait for maps
+    that it would damage.
     """
 
     digest: str
@@ -41,6 +42,7 @@ class Desired:
     needed: bool = True
     fault: PathmeshError | None = None
     rendering: Callable[[Mapping[str, str]], Rendered] | None = None
+    may_harm: bool = False
 
 
 class Hold(enum.StrEnum):
@@ -182,6 +184,13 @@ def leaving_names(desired: Desired, verified: Mapping[str, RenderedFile], owned:
     return {wwid: name for wwid, name in sorted(leaving.items()) if name not in taken and (name != wwid or wwid in owned)}
 
 
+def reassigned_names(desired: Desired, verified: MainFile) -> dict[str, str]:
+    """Return the aliases of LUNs that are no longer configured and whose alias another LUN is to get, by the former LUN's WWID."""
+    aliases = {wwid: verified.luns[wwid].get("alias") for wwid in beyond(verified.luns, desired.allow_list)}
+    taken = set(wanted_names(desired).values()) if aliases else ()
+    return {wwid: alias for wwid, alias in aliases.items() if alias is not None and alias in taken}
+
+
 def wanted_names(desired: Desired) -> Mapping[str, str]:
     """WWID to the name that its map should have: its alias, or else the WWID itself."""
     return _names(desired.allow_list, _aliases(desired.rendered.main.luns))
@@ -196,16 +205,19 @@ def _names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[
 
 
 @once_for_the_same
-def names_to_free(names: Mapping[str, str], live: Mapping[str, str]) -> frozenset[str]:
+def names_to_free(
+    names: Mapping[str, str], live: Mapping[str, str], arriving: Collection[str] = (), leaving: Collection[str] = ()
+) -> frozenset[str]:
     """The managed LUNs whose present name another LUN is to take: multipathd refuses a name in use, so they get a neutral one first.
 
-    `names` are the wanted and `live` the present ones, both by WWID.
+    `names` are the wanted and `live` the present ones, both by WWID. `arriving` are LUNs that may get a map in this apply, and `leaving`
+    are LUNs that are no longer configured and may lose their names.
     """
     if names.items() <= live.items() and len({*live.values()}) == len(live):
         return frozenset()
     holder = {name: wwid for wwid, name in live.items()}
-    takers = ((wwid, holder[name]) for wwid, name in names.items() if name in holder and wwid in live)
-    return frozenset(other for wwid, other in takers if other != wwid and other in names and live[other] != other)
+    takers = ((wwid, holder[name]) for wwid, name in names.items() if name in holder and (wwid in live or wwid in arriving))
+    return frozenset(other for wwid, other in takers if other != wwid and (other in names or other in leaving) and live[other] != other)
 
 
 def sorted_names(names: Iterable[str], limit: int = 5) -> str:

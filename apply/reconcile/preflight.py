@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
+from types import MappingProxyType
 
 import msgspec
 
@@ -35,7 +36,7 @@ async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse
     """Why nothing may be written. `accept_renames` allows what takes a map's name, not what takes its paths, or the host's next boot."""
     errors = []
     if _not_given(attempt.names, live.names):
-        errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs)
+        errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
     if OVERRIDES in attempt.plan.install:
         before, after = attempt.saved_overrides, attempt.desired.rendered.overrides
         errors.extend(hidden_by_overrides(live, attempt.managed, before, after, map(read, paths.files_of_others().values())))
@@ -149,11 +150,16 @@ def _affected(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
     ]
 
 
-def taken_names(names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path) -> list[ApplyError]:
-    """The wanted names (by WWID) that something else on this host has and will keep."""
+def taken_names(
+    names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path, reassigned: Mapping[str, str] = MappingProxyType({})
+) -> list[ApplyError]:
+    """The wanted names (by WWID) that something else on this host has and will keep. `reassigned` is that of the attempt."""
     errors = []
     for wwid, name, holder in _not_given(names, live.names):
-        if holder is not None and (holder not in names or names[holder] == name):
+        if holder is not None and holder in reassigned:
+            if use := reassigned[holder]:
+                errors.append(_still_in_use(wwid, name, holder, use))
+        elif holder is not None and (holder not in names or names[holder] == name):
             errors.append(_taken(wwid, name, f"the map of {holder}"))
         elif holder is None and name != wwid and (other := _other_device(mapper / name, wwid, sysfs)):
             errors.append(_taken(wwid, name, other))
@@ -181,6 +187,12 @@ def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
 
 def _taken(wwid: str, name: str, other: str) -> ApplyError:
     return ApplyError(ALIAS_CONFLICT, f"alias {name!r} of {wwid} is taken on this host by {other}")
+
+
+def _still_in_use(wwid: str, name: str, holder: str, use: str) -> ApplyError:
+    message = f"alias {name!r} of {wwid} still belongs to the map of the removed LUN {holder}, which is in use: {use}"
+    hint = "Stop using the old map, or choose another alias. The apply is retried automatically."
+    return ApplyError(ALIAS_CONFLICT, message, hint, wwid=wwid)
 
 
 async def with_names_in_use(

@@ -2,6 +2,7 @@
 
     names      those of maps in use stay, though their LUNs are configured no more; before the first write, those of others are noted
     preflight  nothing of others is renamed, dropped or hidden, every name is free
+    sizes      no map would be damaged by a `reconfigure`; otherwise the apply waits (`apply.reconcile.maps.guard`)
     room       every file that may be needed waits under a temporary name: a full disk shows before anything is changed
     intent     the journal says what is about to be written
     allow      rows of ownership, then the lines, then the rows' confirmation
@@ -20,7 +21,7 @@ unless the journal says that this was done.
 import asyncio
 import contextlib
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import replace
 
 import msgspec
@@ -44,27 +45,42 @@ from apply.reconcile.journal import Remembered
 from apply.reconcile.ledger import Ledger
 from apply.reconcile.local_files import broken_files
 from apply.reconcile.maps.care import MapCare
+from apply.reconcile.maps.guard import KernelSizes, MapGuard, MapsAtRisk
+from apply.reconcile.maps.missing import DirectUse, MissingMaps
 from apply.reconcile.maps.registrations import Keys, keys_in_use
 from apply.reconcile.maps.waiting_io import endangered, keeping, overrides_lose, refused
 from apply.reconcile.ownership import Ownership
-from apply.reconcile.plan import Desired, Hold, going_back, make_plan, recognised, standing, wanted_names
+from apply.reconcile.plan import Desired, Hold, going_back, make_plan, reassigned_names, recognised, standing, wanted_names
 from apply.reconcile.preflight import refusals, refused_before, with_names_in_use
 from apply.reconcile.steps import Steps
 from apply.reconcile.unconfigured import note_maps, noted_names, with_noted_names
-from apply.reconcile.verify import limited
+from apply.reconcile.verify import MAX_ERRORS, limited
 from apply.reconcile.writing import Writing
 from apply.volumes.in_use import InUse, NothingInUse
-from store.codes.host import FOREIGN_OR_EDITED_FILE, PRUNE_DEFERRED, RENDER_UNSUPPORTED_OPTION, WRITE_FAILED
+from store.codes.host import (
+    FOREIGN_OR_EDITED_FILE,
+    MAP_AT_RISK,
+    MAP_CHANGED,
+    MAP_HARMED,
+    PRUNE_DEFERRED,
+    RENDER_UNSUPPORTED_OPTION,
+    WRITE_FAILED,
+    WWID_CREATE_FAILED,
+)
 from store.errors import PathmeshError
 from store.failpoints import reach as real_reach
 from store.records import Records
+
+SIDE_EFFECT_SECONDS = 900.0
+"""How long the side effects of an apply stay among the notes, unless an admin applies again."""
 
 
 class Reconciler:
     """The host side of one node. One `converge` runs at a time.
 
     `clock` gives unix seconds, for stamps. `accept_renames` lets our pins rename or drop maps of others. `in_use`, `attached` (WWIDs that
-    the kernel has), `udev` and `facts` (of paths) look at the real host; their defaults fit a simulated one.
+    the kernel has), `udev`, `facts` (of paths), `sizes` and `direct_use` look at the real host; their defaults fit a simulated one. `node`
+    is the name of this host in hints.
     """
 
     def __init__(
@@ -78,6 +94,9 @@ class Reconciler:
         attached: Callable[[], Collection[str]] = frozenset,
         udev: Triggers | None = None,
         facts: PathFacts | None = None,
+        sizes: KernelSizes | None = None,
+        direct_use: DirectUse | None = None,
+        node: str = "this node",
         accept_renames: bool = False,
         timing: Timing | None = None,
         readings: Readings | None = None,
@@ -93,11 +112,21 @@ class Reconciler:
         self._in_use = in_use or NothingInUse()
         self._ownership = Ownership(paths.wwids, self._ledger, clock, self._in_use, reach)
         self._dropins = DropIns(paths.conf_dir, paths.kept_dir)
+        self._map_guard = MapGuard(self._daemon, records, self._in_use, sizes, clock, node)
         self._steps = Steps(
-            paths, self._dropins, self._ledger, self._ownership, self._daemon, attached=attached, udev=udev or NoUdev(), reach=reach
+            paths,
+            self._dropins,
+            self._ledger,
+            self._ownership,
+            self._daemon,
+            self._map_guard,
+            attached=attached,
+            udev=udev or NoUdev(),
+            reach=reach,
         )
         self._maps = MapCare(self._daemon, records, facts or NoFacts())
-        self._writing = Writing(paths, self._ledger, self._ownership, self._steps, self._maps, clock, reach)
+        missing = MissingMaps(self._daemon, self._map_guard, direct_use, node)
+        self._writing = Writing(paths, self._ledger, self._ownership, self._steps, self._maps, self._map_guard, missing, clock, reach)
         self._one_at_a_time = asyncio.Lock()
 
     @property
@@ -121,15 +150,20 @@ class Reconciler:
         was left alone because multipathd had put it back.
         """
         async with self._one_at_a_time:
-            remembered = Remembered()
+            remembered, side_effects = Remembered(), []
             try:
                 remembered = await self._ownership.settled()
                 attempt = await self._begin(desired, remembered, force=force)
-                outcome = await self._attempt(attempt)
+                try:
+                    outcome = await self._attempt(attempt)
+                except MapsAtRisk as risk:
+                    outcome = self._postponed(attempt, risk.errors)
+                side_effects = await self._map_guard.finish(attempt)
                 outcome = self._with_maps(attempt, outcome, *await self._maps.attend(attempt))
             except PathmeshError as error:
                 state = ApplyState.PENDING if isinstance(error, ReconfigurePending) else ApplyState.FAILED
                 outcome = outcome_of(desired, remembered, state, [told(error)], now=self._clock())
+            outcome = self._with_side_effects(outcome, side_effects, None if force else remembered.outcome)
             if outcome != remembered.outcome:
                 await self._ledger.record(outcome)
             return outcome
@@ -141,11 +175,30 @@ class Reconciler:
 
     def _with_maps(self, attempt: Attempt, outcome: ApplyOutcome, notes: list[ApplyError], differing: frozenset[str]) -> ApplyOutcome:
         """The outcome with what single maps do otherwise than configured: that fails nothing, and is said at their cells."""
-        if outcome.state is not ApplyState.IN_SYNC:
+        # A wait for one map, or one missing map, can last long and must not hide what the other maps do.
+        of_single_maps = bool(outcome.errors) and all(error.code in (MAP_AT_RISK, WWID_CREATE_FAILED) for error in outcome.errors)
+        if outcome.state is not ApplyState.IN_SYNC and not of_single_maps:
             return outcome
         before = attempt.remembered.outcome.notes if attempt.remembered.outcome else ()
         told = carry_on(limited(notes), before, self._clock(), counted=False)
         return msgspec.structs.replace(outcome, notes=(*outcome.notes, *told), differing=differing)
+
+    def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[ApplyError], previous: ApplyOutcome | None) -> ApplyOutcome:
+        """Return the outcome with notes about the side effects of this apply and of recent ones."""
+        now = self._clock()
+        earlier = [note for note in previous.notes if note.code in (MAP_CHANGED, MAP_HARMED)] if previous else []
+        notes = [*carry_on(new, (), now, counted=False), *(note for note in earlier if abs(now - note.since) < SIDE_EFFECT_SECONDS)]
+        if not notes:
+            return outcome
+        distinct: dict[str, ApplyError] = {}
+        for note in sorted(notes, key=lambda note: note.code != MAP_HARMED):
+            distinct.setdefault(note.message, note)
+        others = (note for note in outcome.notes if note.code not in (MAP_CHANGED, MAP_HARMED))
+        return msgspec.structs.replace(outcome, notes=(*others, *list(distinct.values())[: MAX_ERRORS + 1]))
+
+    def _postponed(self, attempt: Attempt, causes: Collection[ApplyError]) -> ApplyOutcome:
+        """Return the outcome of an attempt that must not run `reconfigure` now. A purge fails, so that it does not count as done."""
+        return finished(attempt, ApplyState.FAILED if attempt.desired.empty else ApplyState.PENDING, causes, self._clock())
 
     async def preview(self, desired: Desired) -> Preview:
         """What `converge` would do now. Nothing is written, and nobody is told anything. Raises PathmeshError for unreadable host files."""
@@ -160,6 +213,8 @@ class Reconciler:
         elif attempt.before is not None:
             await note_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
             refused = await self._preflight(attempt, attempt.before)
+            with contextlib.suppress(MultipathdError):
+                refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
         lines = sorted({*attempt.plan.append, *attempt.others})
         found = preview(lines, attempt.ready, attempt.names, attempt.before, deferred=attempt.waiting, refused=refused)
         stays = attempt.desired.rendered.files.keys() - attempt.plan.install.keys()
@@ -182,6 +237,8 @@ class Reconciler:
         desired = standing(desired, files, remembered)
         plan = make_plan(desired, files, read(self._paths.wwids), remembered)
         attempt = Attempt(desired, remembered, plan, wanted_names(desired), saved, force, {**names, **waiting}, noted)
+        reassigned = reassigned_names(desired, attempt.saved_main)
+        attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
         attempt.notes.extend(ApplyError(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
         attempt.notes.extend(broken_files(self._paths.files_of_others()))
         if self._ledger.unwritten:
@@ -194,6 +251,7 @@ class Reconciler:
         if attempt.plan.hold is not Hold.NOTHING:
             return self._held(attempt)
         try:
+            await self._map_guard.resume()
             attempt.before = await self._daemon.read()
         except NotInstalled as error:
             return await self._without_tools(attempt, error)
@@ -201,15 +259,18 @@ class Reconciler:
         await self._steps.trigger_again(attempt, attempt.before)
         await self._steps.guard(attempt)
         if lost := await self._keep_queueing(attempt, attempt.before):
-            state = ApplyState.FAILED if attempt.desired.empty else ApplyState.PENDING  # a purge does not count as done
-            return finished(attempt, state, lost, self._clock())
-        if not (attempt.plan.touches or attempt.must_tell or attempt.ready) and self._is_kept(attempt):
+            return self._postponed(attempt, lost)
+        if not attempt.reconfigures and self._is_kept(attempt):
             return await self._writing.check(attempt)
         await note_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
         refusals = await self._preflight(attempt, attempt.before)
         if refusals:
             return finished(attempt, ApplyState.FAILED, refusals, self._clock())
-        return refused_before(attempt) or await self._writing.write(attempt)
+        if (refused_earlier := refused_before(attempt)) is not None:
+            return refused_earlier
+        if attempt.reconfigures and (risks := await self._map_guard.check(attempt)):
+            return self._postponed(attempt, risks)
+        return await self._writing.write(attempt)
 
     async def _keep_queueing(self, attempt: Attempt, live: Live) -> list[ApplyError]:
         """Leave LUNs on which I/O waits the option that has it wait; returns why nothing may be loaded now, if our file cannot do that.
@@ -217,9 +278,8 @@ class Reconciler:
         On a map that nobody uses nothing waits.
         """
         main, rendered = attempt.main, attempt.desired.rendered
-        writes = attempt.plan.touches or attempt.must_tell or bool(attempt.ready)
         lose = overrides_lose(text_of(attempt.saved.get(OVERRIDES)), text_of(rendered.files.get(OVERRIDES)))
-        values = endangered(attempt.saved_main, rendered.main, live, writes=writes, overrides_lose=lose)
+        values = endangered(attempt.saved_main, rendered.main, live, writes=attempt.reconfigures, overrides_lose=lose)
         attempt.queueing = {wwid: value for wwid, value in values.items() if main is not None and wwid in rendered.main.luns}
         if main is not None and attempt.queueing:
             kept = keeping(rendered.main, attempt.queueing)
@@ -228,7 +288,7 @@ class Reconciler:
             wanted = replace(attempt.desired, rendered=replace(rendered, main=kept, files=files))
             attempt.desired = standing(wanted, present, attempt.remembered)
             attempt.plan = make_plan(attempt.desired, present, read(self._paths.wwids), attempt.remembered)
-        if not (attempt.plan.touches or attempt.must_tell or attempt.ready):
+        if not attempt.reconfigures:
             return []
         others = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
         return refused({wwid: name for wwid, name in others.items() if await self._in_use.reason(wwid, name)})
@@ -238,8 +298,11 @@ class Reconciler:
             paths = ", ".join(str(self._paths.conf_dir / name) for name in attempt.plan.foreign)
             error = ApplyError(FOREIGN_OR_EDITED_FILE, f"{paths}: not what was last written here")
             return finished(attempt, ApplyState.FAILED, [error], self._clock())
-        message = "something would be taken away from this host, which may not know yet all that it once knew"
-        hint = "it goes on by itself once the peers have been heard; after a restore see `pathmesh render --diff`, then `apply --now`"
+        message = "The apply is waiting: something would be taken away from this host, and this node's database may be out of date."
+        hint = (
+            "The apply continues automatically when the peers are reachable. "
+            "After a restore, check `pathmesh render --diff`, then run `pathmesh apply --now` there."
+        )
         if attempt.desired.empty and attempt.remembered.inherited:
             message = "nothing is configured, and what this host has was written when something was: it stays"
             hint = "configure its LUNs, or take everything off this host with `pathmesh apply --now`"

@@ -7,6 +7,7 @@ or on the disk, what is left to do.
 import asyncio
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
+from typing import Protocol
 
 import msgspec
 
@@ -23,9 +24,16 @@ from apply.multipathd.topology import Live
 from apply.reconcile.attempt import Attempt, intent, neutral_main
 from apply.reconcile.ledger import Ledger
 from apply.reconcile.ownership import Ownership
-from apply.reconcile.plan import names_to_free
 from apply.reconcile.verify import Findings, Wanted, verify
 from store.codes.host import UDEV_NOT_TOLD
+
+
+class ReconfigureGuard(Protocol):
+    """The hooks around each `reconfigure`: see `apply.reconcile.maps.guard`."""
+
+    async def before(self, attempt: Attempt) -> None: ...
+
+    async def after(self) -> None: ...
 
 
 class Steps:
@@ -38,6 +46,7 @@ class Steps:
         ledger: Ledger,
         ownership: Ownership,
         daemon: Daemon,
+        map_guard: ReconfigureGuard,
         *,
         attached: Callable[[], Collection[str]],
         udev: Triggers,
@@ -48,6 +57,7 @@ class Steps:
         self._ledger = ledger
         self._ownership = ownership
         self._daemon = daemon
+        self._map_guard = map_guard
         self._attached = attached
         self._udev = udev
         self._reach = reach
@@ -89,7 +99,7 @@ class Steps:
         if main is not None and attempt.frees:
             files[MAIN] = main
             await uninterrupted(self._dropins.install, MAIN, neutral_main(attempt, main), self._reach)
-            await self.reload()
+            await self.reload(attempt)
             await self._names_freed(attempt)
         for name, file in files.items():
             await uninterrupted(self._dropins.install, name, file, self._reach)
@@ -99,7 +109,7 @@ class Steps:
 
     async def _names_freed(self, attempt: Attempt) -> None:
         before = attempt.before.names if attempt.before else {}
-        waiting = names_to_free(attempt.names, before)
+        waiting = attempt.to_free
 
         def still_held(live: Live) -> list[str]:
             return sorted(wwid for wwid in waiting if live.names.get(wwid) == before[wwid])
@@ -116,23 +126,30 @@ class Steps:
         """Restore the verified files, and have the daemon read them."""
         await uninterrupted(self._dropins.restore, attempt.saved)
         self._reach("apply.rollback.restored")
-        await self.reload()
+        await self.reload(attempt)
 
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
     async def tell(self, attempt: Attempt) -> None:
         """Have the daemon read the files, unless the journal says that it did; the journal knows as soon as it was told."""
         if not attempt.open.told:
-            await self._daemon.tell()
+            await self._reconfigure(attempt)
             attempt.journal = msgspec.structs.replace(attempt.open, told=True)
             await self._ledger.open(attempt.journal)
         await self._daemon.idle()
+        await self._map_guard.after()
         self._reach("apply.reconfigured")
 
-    async def reload(self) -> None:
+    async def reload(self, attempt: Attempt) -> None:
         """Have the daemon read its files, whatever the journal says, and wait until it is idle."""
-        await self._daemon.tell()
+        await self._reconfigure(attempt)
         await self._daemon.idle()
+        await self._map_guard.after()
+
+    async def _reconfigure(self, attempt: Attempt) -> None:
+        """Send `reconfigure`; nothing else may. Raises MapsAtRisk instead if it would damage a map."""
+        await self._map_guard.before(attempt)
+        await self._daemon.tell()
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: Live | None = None) -> Findings:
         """What the daemon made of the wanted files, once it is right or the time to settle (times `patience`) is over.

@@ -4,6 +4,7 @@ The order is told in `apply.reconcile.reconciler`, how each step is done in `app
 """
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 
 import msgspec
 
@@ -17,10 +18,14 @@ from apply.reconcile.attempt import Attempt, finished, judged, told
 from apply.reconcile.journal import CommittedFiles
 from apply.reconcile.ledger import Ledger
 from apply.reconcile.maps.care import MapCare
+from apply.reconcile.maps.differences import wrong_queueing
+from apply.reconcile.maps.guard import MapGuard, MapsAtRisk
+from apply.reconcile.maps.missing import MissingMaps
 from apply.reconcile.ownership import Ownership
 from apply.reconcile.steps import Steps
 from apply.reconcile.unconfigured import allows_by_itself
 from apply.reconcile.verify import Findings
+from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
 """The share of the time to settle that a host gets whose files nobody touched: most of what is wrong there stays wrong."""
@@ -30,13 +35,24 @@ class Writing:
     """Reading back what is written, and writing what is not, on one host. `clock` gives unix seconds."""
 
     def __init__(
-        self, paths: HostPaths, ledger: Ledger, ownership: Ownership, steps: Steps, maps: MapCare, clock: Callable[[], float], reach: Reach
+        self,
+        paths: HostPaths,
+        ledger: Ledger,
+        ownership: Ownership,
+        steps: Steps,
+        maps: MapCare,
+        map_guard: MapGuard,
+        missing: MissingMaps,
+        clock: Callable[[], float],
+        reach: Reach,
     ) -> None:
         self._paths = paths
         self._ledger = ledger
         self._ownership = ownership
         self._steps = steps
         self._maps = maps
+        self._map_guard = map_guard
+        self._missing = missing
         self._clock = clock
         self._reach = reach
 
@@ -44,16 +60,35 @@ class Writing:
         """Everything is written: read back. The daemon is told again only if another file of its configuration changed meanwhile.
 
         It may have read that file already: a name that it had given to another map is not free to it at the same time.
+        `reconfigure` also runs again if that is the only way to give a map its configured queueing back.
         """
         await self._ownership.named(attempt.remembered.owned, attempt.names)
         findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
+        findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
         fingerprint = self._paths.fingerprint()
-        if findings.errors and fingerprint != attempt.remembered.committed.fingerprint:
+        if (findings.errors and fingerprint != attempt.remembered.committed.fingerprint) or await self._must_restore_queueing(attempt):
+            if risks := await self._map_guard.check(attempt):
+                attempt.notes.extend(risks)
+                return judged(attempt, findings, self._clock())
             await self._maps.note(attempt)
-            await self._steps.reload()
+            await self._steps.reload(attempt)
             findings = await self._steps.read_back(attempt)
             await self._ledger.commit(judged(attempt, findings, self._clock()), self._committed(attempt, attempt.desired.rendered.files))
         return judged(attempt, findings, self._clock())
+
+    async def _with_missing_maps(self, attempt: Attempt, findings: Findings) -> Findings:
+        """Create the missing maps of configured LUNs, and return the findings after that."""
+        created, skipped = await self._missing.create(attempt.names)
+        findings = await self._steps.read_back(attempt) if created else findings
+        explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
+        return replace(findings, luns=tuple(explained))
+
+    async def _must_restore_queueing(self, attempt: Attempt) -> bool:
+        """Return whether a configured map has the wrong queueing, and our own `reconfigure` caused it or an admin asked to apply."""
+        candidates = attempt.names.keys() if attempt.force else await self._map_guard.rejected()
+        if attempt.before is None or not wrong_queueing(attempt.desired.rendered.main, attempt.before, candidates):
+            return False
+        return attempt.force or not await self._map_guard.check(attempt)
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write what differs and have it take effect, or take it back. Raises PathmeshError if it is to be tried again."""
@@ -70,7 +105,7 @@ class Writing:
         try:
             await self._steps.install(attempt)
             await self._steps.tell(attempt)
-            findings = await self._steps.read_back(attempt)
+            findings = await self._with_missing_maps(attempt, await self._steps.read_back(attempt))
         except DaemonTimeout as error:
             raise ReconfigurePending(error.message) from error
         except WriteFailed as error:
@@ -102,7 +137,7 @@ class Writing:
         await self._steps.keep(files)
         if ready:
             others = await self._ownership.disable(ready)
-            await self._steps.reload()
+            await self._steps.reload(attempt)
             await self._steps.forget(attempt, ready, others)
             outcome = judged(attempt, findings, self._clock())
             await self._ledger.record(outcome, pruned=True)
@@ -138,9 +173,10 @@ class Writing:
         """
         try:
             await self._steps.put_back(attempt)
-        except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending) as error:
+        except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
             await self._ledger.open(msgspec.structs.replace(attempt.open, told=False))
-            return finished(attempt, ApplyState.FAILED, [*errors, told(error)], self._clock())
+            causes = error.errors if isinstance(error, MapsAtRisk) else [told(error)]
+            return finished(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
         outcome = finished(attempt, ApplyState.FAILED, errors, self._clock())
         await self._ledger.commit(outcome, self._committed(attempt, attempt.saved))
         return outcome

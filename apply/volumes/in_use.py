@@ -60,11 +60,14 @@ class HostInUse:
         device = self._sysfs.find_map(wwid)
         if device is None:
             return self._in_fstab(lambda spec: _means(spec, wwid, name))
+        return self.stacked_use(device) or self._in_fstab(lambda spec: self._node(spec) == device.name or _means(spec, wwid, name)) or None
+
+    def stacked_use(self, device: Path) -> str:
+        """Return the holders, the mount or the swap area on the block device with this sysfs directory, or an empty string."""
         holders = sorted(path.name for path in _listing(device / "holders"))
         if holders:
             return f"held by {', '.join(_title(self._sysfs.root / 'block' / name) for name in holders[:4])}"
-        number, kernel = _read(device / "dev"), device.name
-        return self._mounted(number, kernel) or self._in_fstab(lambda spec: self._node(spec) == kernel or _means(spec, wwid, name)) or None
+        return self._mounted(_read(device / "dev"), device.name)
 
     def _mounted(self, number: str, name: str) -> str:
         for line in _read(self._root / "proc" / "self" / "mountinfo").splitlines():

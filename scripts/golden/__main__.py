@@ -9,12 +9,13 @@
     python -m scripts.golden alerts [DIRECTORY]
     python -m scripts.golden health [DIRECTORY]
     python -m scripts.golden namespaces [DIRECTORY]
+    python -m scripts.golden reconfigure [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
 feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert, the eighth of another node's health.
-`namespaces` makes the record of the NVMe namespaces that a node expects.
+`namespaces` makes the record of the NVMe namespaces that a node expects, and `reconfigure` the record of the last `reconfigure`.
 """
 
 import asyncio
@@ -32,6 +33,7 @@ from scripts.golden.frames import frame_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.namespaces import namespace_files
 from scripts.golden.notes import note_files
+from scripts.golden.reconfigure import reconfigure_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
 from scripts.golden.trust import trust_files
 from store.database.schema import REVISION
@@ -106,12 +108,16 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {"namespaces-1": namespace_files})
         case ["notes"] | ["notes", _]:
             files(directory, {NOTES: note_files})
+        case ["reconfigure"] | ["reconfigure", _]:
+            files(directory, {"reconfigure-1": reconfigure_files})
         case ["trust"] | ["trust", _]:
             files(directory, {"trust-1": trust_files})
         case ["backups"] | ["backups", _]:
             files(directory, {"backups-1": backup_files})
         case _:
-            sys.exit("usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health|namespaces [DIRECTORY]")
+            sys.exit(
+                "usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health|namespaces|reconfigure [DIRECTORY]"
+            )
     sum_up(directory)
 
 

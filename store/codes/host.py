@@ -117,7 +117,7 @@ KEY_REGISTERED = APPLY.code(
     ERROR,
     "the key of a map would change with which it is registered",
     "der Schlüssel einer Map würde sich ändern, mit dem sie registriert ist",
-    "unregister it on this node first: `mpathpersist --out --register-ignore --param-sark=0 /dev/mapper/NAME`; or take the edit back",
+    "unregister it on this node first: `mpathpersist --out --register-ignore --param-sark=0 /dev/mapper/MAP`; or take the edit back",
 )
 PRUNE_DEFERRED = APPLY.code(
     "prune-deferred",
@@ -131,7 +131,28 @@ WAITING_IO = APPLY.code(
     ERROR,
     "I/O waits for a path and would be lost by an apply, so that waits too",
     "I/O wartet auf einen Pfad und ginge durch das Anwenden verloren, also wartet auch dieses",
-    "bring a path back; or give that I/O up: `multipathd disablequeueing map NAME`",
+    "bring a path back; or give that I/O up: `multipathd disablequeueing map MAP`",
+)
+MAP_AT_RISK = APPLY.code(
+    "map-at-risk",
+    WARNING,
+    "the apply is waiting because it would damage a map whose paths differ in size or whose LUN has shrunk",
+    "das Anwenden wartet, weil es eine Map beschädigen würde, deren Pfade verschieden groß sind oder deren LUN geschrumpft ist",
+    "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair.",
+)
+MAP_HARMED = APPLY.code(
+    "map-harmed",
+    WARNING,
+    "an apply removed or shrank a map, or changed its queueing, although the edit did not ask for it",
+    "das Anwenden hat eine Map entfernt, verkleinert oder ihr Queueing geändert, obwohl die Änderung das nicht verlangt hat",
+    "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` there.",
+)
+MAP_CHANGED = APPLY.code(
+    "map-changed",
+    INFO,
+    "an apply had a harmless side effect on a map",
+    "das Anwenden hatte eine harmlose Nebenwirkung auf eine Map",
+    "No action is required. This note is shown for 15 minutes.",
 )
 RECONFIGURE_PENDING = APPLY.code(
     "reconfigure-pending",
@@ -152,7 +173,7 @@ APPLY_BEHIND = APPLY.code(
     WARNING,
     "the configuration is not in effect here yet, for a minute or more",
     "die Konfiguration ist hier seit einer Minute oder länger noch nicht in Kraft",
-    "`pathmesh apply` on that node says what it waits for",
+    "Run `pathmesh apply` to see what the node is waiting for.",
 )
 WWID_NOT_VISIBLE = APPLY.code(
     "wwid-not-visible",
@@ -173,7 +194,8 @@ WWID_CREATE_FAILED = APPLY.code(
     ERROR,
     "the paths of a LUN are visible, but multipathd made no map of them",
     "die Pfade einer LUN sind sichtbar, aber multipathd hat keine Map daraus gemacht",
-    "`journalctl -u multipathd` says why; a path that is mounted or in a volume group cannot become part of a map",
+    "Run `pathmesh apply --now` to create the map. A path device that is mounted or in a volume group cannot be part of a map; "
+    "`journalctl -u multipathd` shows other causes.",
 )
 RENDER_UNSUPPORTED_OPTION = APPLY.code(
     "render-unsupported-option",

@@ -87,6 +87,10 @@ async def post_apply(node: Node, _: Request) -> Response:
     return json_response({"apply": await node.host.apply_now()})
 
 
+async def post_forced_apply(node: Node, _: Request) -> Response:
+    return json_response({"apply": await node.host.apply_now(may_harm=True)})
+
+
 async def get_trace(node: Node, request: Request) -> Response:
     """When edits were committed and health was taken here: CLOCK_MONOTONIC nanoseconds, to measure how fast changes spread on a host."""
     after = whole(request, "after", 0, 2**53, least=0)
@@ -127,6 +131,7 @@ OPERATIONS = (
     ),
     Operation("GET", "/v1/apply", get_apply, "This node's apply state"),
     Operation("POST", "/v1/apply", post_apply, "Apply again now", W),
+    Operation("POST", "/v1/apply/force", post_forced_apply, "Apply again now, even if that damages a map whose sizes are wrong", W),
     Operation("GET", "/v1/trace", get_trace, "When changes arrived here", query=(Query("after", ParameterKind.NUMBER),)),
     Operation("GET", "/healthz", get_healthz, "Whether the agent answers", at_once=True),
     Operation("GET", "/readyz", get_readyz, "Whether the agent has the cluster's state, and is `caught_up` with its peers"),

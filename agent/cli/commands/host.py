@@ -5,10 +5,11 @@ from typing import Any
 
 import click
 
-from agent.cli.base import Command, exits
+from agent.cli.base import Command, Misuse, exits
 from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import Cell, Painted, aligned, one_line, printable, short, text_of
+from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
 
 APPLY_TIMEOUT_SECONDS = 120.0
@@ -70,14 +71,21 @@ def _beyond_files(body: Mapping[str, Any]) -> Iterator[str]:
 
 @click.command(cls=Command)
 @click.option("--now", is_flag=True, help="Apply again now, without waiting for a change.")
+@click.option(
+    "--force", is_flag=True, help="With --now: apply even if that damages a map whose paths differ in size or whose LUN has shrunk."
+)
 @click.pass_obj
-def apply(console: Console, now: bool) -> None:
+def apply(console: Console, now: bool, force: bool) -> None:
     """Show how far the configuration is applied on this node; with --now, apply it again.
 
-    With --now the exit status is 1 when the outcome is `failed`.
+    The output includes what the apply is waiting for. With --now the exit status is 1 when the outcome is `failed`.
     """
+    if force and not now:
+        raise Misuse("--force requires --now")
     client = console.client(APPLY_TIMEOUT_SECONDS)
     body = client.request("POST" if now else "GET", "/v1/apply").json()
+    if force and _warn_of_damage(console, body["apply"]):
+        body = client.request("POST", "/v1/apply/force").json()
     state = body["apply"]
     if console.output == "json":
         console.json(body)
@@ -91,6 +99,18 @@ def apply(console: Console, now: bool) -> None:
         exits(FAILED)
 
 
+def _warn_of_damage(console: Console, state: Mapping[str, Any]) -> bool:
+    """Print a warning for each map that the apply is waiting for, and return whether there is one."""
+    risks = [fault for fault in _faults(state) if fault.get("code") == MAP_AT_RISK]
+    for risk in risks:
+        console.problem({"severity": "warning", "message": f"{risk.get('message')} Applying anyway because of --force."})
+    return bool(risks)
+
+
+def _faults(state: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [*(state.get("errors") or ()), *(state.get("notes") or ())]
+
+
 def _lines(console: Console, state: Mapping[str, Any]) -> list[str]:
     name = str(state.get("state", "unknown"))
     rows: list[list[Cell]] = [
@@ -100,9 +120,10 @@ def _lines(console: Console, state: Mapping[str, Any]) -> list[str]:
         ["at", text_of(state.get("at"))],
     ]
     lines = aligned(("", ""), rows, color=console.colors)
-    for error in state.get("errors") or ():
+    for error in _faults(state):
         count = f" ({error['count']} times since {error.get('since')})" if error.get("count", 1) > 1 else ""
-        code = console.paint(one_line(str(error.get("code", "error"))), "dim" if error.get("severity") == "info" else "failed")
+        is_note = error.get("severity") == "info" or error in (state.get("notes") or ())
+        code = console.paint(one_line(str(error.get("code", "error"))), "dim" if is_note else "failed")
         lines.append(f"{code}: {one_line(str(error.get('message', '')))}{count}")
         if error.get("hint"):
             lines.append(f"  hint: {one_line(str(error['hint']))}")

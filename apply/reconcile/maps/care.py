@@ -138,7 +138,13 @@ class MapCare:
         await self._keep({wwid: msgspec.structs.replace(owed[wwid], refused=owed[wwid].refused + 1) for wwid in refused})
         if not loaded and not ended:
             return live
+        disabled = [wwid for wwid in loaded if live.maps[wwid].queueing == "off"]
         live = await self._daemon.read()
+        # `reload map` undoes an admin's `disablequeueing` too. These maps had a working path, so their retries had not run out.
+        if undone := [wwid for wwid in disabled if wwid in live.maps and live.maps[wwid].queueing not in ("off", "-")]:
+            for wwid in undone:
+                await self._daemon.disable_queueing(live.names[wwid])
+            live = await self._daemon.read()
         views = await self._views(live)
         changed = {wwid: after_load(owed[wwid], views.get(wwid)) or Owed() for wwid in loaded}
         changed.update({wwid: msgspec.structs.replace(owed[wwid], ends_queueing=False) for wwid in ended})

@@ -3,7 +3,7 @@
 Pure. What multipathd changes by itself is no difference: retries that ran out, countdowns, and where failed paths stand.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from apply.by_key import ByKey, found_in
 from apply.files.main_file import MainFile
@@ -37,6 +37,21 @@ def differences(main: MainFile, live: Live) -> dict[str, str]:
         if told:
             found[wwid] = told
     return found
+
+
+def wrong_queueing(main: MainFile, live: Live, wwids: Iterable[str]) -> list[str]:
+    """Return those of these maps whose queueing is not the `no_path_retry` that multipathd has read from our file.
+
+    A map whose queueing is `off` is left out, because an admin may have disabled it.
+    """
+    wrong = []
+    for wwid in wwids:
+        wanted, found = main.luns.get(wwid, {}).get("no_path_retry"), live.maps.get(wwid)
+        if wanted is None or found is None or found.queueing == "off" or found.dm_st == "suspend":
+            continue
+        if same_value("no_path_retry", wanted, live.luns.get(wwid, {}).get("no_path_retry")) and _queueing(wanted, found):
+            wrong.append(wwid)
+    return wrong
 
 
 def left_queueing(found: Map) -> bool:
@@ -84,7 +99,12 @@ def _queueing(wanted: str | None, found: Map) -> str:
         if not SERVING.isdisjoint(path_classes(found)):
             return "it goes on queueing I/O that finds no path, though no_path_retry is not set"
         return waits_for_a_path(found.name)
-    if not is_usable(found):
+    limited = found.queueing.endswith((" chk", " sec"))
+    if found.queues and wanted.isdecimal() and not limited and found.queueing != "off":
+        return f"it queues I/O without a time limit, though no_path_retry is {wanted!r}"
+    if found.queues and wanted == "queue" and limited:
+        return "it queues I/O only for a limited time, though no_path_retry is 'queue'"
+    if not is_usable(found) and not (found.queues and wanted in ("fail", "0")):
         return ""  # retries that are counted down or ran out
     if found.queues is (wanted in ("fail", "0")):
         return f"it {'queues' if found.queues else 'fails'} I/O that finds no path, though no_path_retry is {wanted!r}"

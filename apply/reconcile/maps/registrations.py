@@ -15,6 +15,7 @@ from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import Live
 from apply.syntax.same_value import same_value
 from store.codes.host import KEY_REGISTERED
+from store.codes.table import advice
 
 Ask = Callable[[str], Awaitable[str]]
 _KEY = "reservation_key"
@@ -51,7 +52,7 @@ async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[A
             message = (
                 f"the map {found.name!r} is registered with its reservation key, which would become {'none' if ours is None else 'another'}"
             )
-            errors.append(ApplyError(KEY_REGISTERED, message, wwid=wwid))
+            errors.append(ApplyError(KEY_REGISTERED, message, advice(KEY_REGISTERED, MAP=found.name), wwid=wwid))
     return errors
 
 

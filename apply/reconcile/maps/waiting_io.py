@@ -13,6 +13,7 @@ from apply.health.classify import SERVING, has_path, path_classes
 from apply.health.outcome import ApplyError
 from apply.multipathd.topology import Live, Map
 from store.codes.host import WAITING_IO
+from store.codes.table import advice
 
 _OPTION = "no_path_retry"
 
@@ -55,4 +56,7 @@ def keeping(main: MainFile, values: Mapping[str, str]) -> MainFile:
 def refused(names: Mapping[str, str]) -> list[ApplyError]:
     """The errors for maps (WWID to name) that our file does not name, so that it cannot keep anything for them."""
     loses = "waits for a path, and would be lost if multipathd read its files now"
-    return [ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", wwid=wwid) for wwid, name in sorted(names.items())]
+    return [
+        ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", advice(WAITING_IO, MAP=name), wwid=wwid)
+        for wwid, name in sorted(names.items())
+    ]

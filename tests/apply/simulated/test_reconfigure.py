@@ -11,7 +11,7 @@ LARGER, SMALLER = 96 << 20, 32 << 20
 
 @pytest.fixture
 def started(host: Any, lun: Callable[..., dict[str, Any]]) -> Any:
-    """A host with one map that has 5 retries, on an array whose default is to queue for ever."""
+    """A host with one map that has 5 retries, on an array whose default is to queue indefinitely."""
     host.release = "0.11.1"
     host.write_luns(lun(WWID, "sda", "sdb"))
     host.allow([WWID])

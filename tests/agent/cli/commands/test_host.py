@@ -1,6 +1,7 @@
-"""What `render --diff` says beyond the files."""
+"""What `render --diff` says beyond the files, and what `apply` prints."""
 
-from agent.cli.commands.host import _beyond_files
+from agent.cli.commands.host import _beyond_files, _lines
+from agent.cli.console import Console
 
 
 def test_everything_that_an_apply_would_do_is_a_line() -> None:
@@ -23,3 +24,9 @@ def test_everything_that_an_apply_would_do_is_a_line() -> None:
 
 def test_an_older_agent_says_nothing_of_it() -> None:
     assert list(_beyond_files({"files": {}, "diff": ""})) == []
+
+
+def test_apply_prints_the_note_that_it_waits_for() -> None:
+    note = {"code": "prune-deferred", "message": "a LUN would be removed", "hint": "run `pathmesh apply --now`", "severity": "info"}
+    lines = _lines(Console(), {"state": "pending", "errors": [], "notes": [note]})
+    assert lines[-2:] == ["prune-deferred: a LUN would be removed", "  hint: run `pathmesh apply --now`"]

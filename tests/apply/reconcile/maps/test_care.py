@@ -311,7 +311,7 @@ async def test_io_that_waits_on_a_map_of_others_holds_up_the_apply(host: Host) -
     host.used = True
     outcome = await host.converge(Lun(OURS))
     assert (outcome.state, [error.code for error in outcome.errors], host.acts) == (ApplyState.PENDING, ["waiting-io"], [])
-    assert "disablequeueing" in outcome.errors[0].hint
+    assert f"`multipathd disablequeueing map {BOOT}`" in outcome.errors[0].hint
     assert await host.features(BOOT) == "1 queue_if_no_path"
     await host.client.ask(f"disablequeueing map {BOOT}")
     assert (await host.converge(Lun(OURS))).state is ApplyState.IN_SYNC

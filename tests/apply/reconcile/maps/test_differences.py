@@ -66,3 +66,18 @@ def test_tables_that_are_not_as_configured() -> None:
 def test_only_what_the_daemon_has_taken_from_our_file_is_expected_of_a_map() -> None:
     assert told({"path_selector": "round-robin 0"}, 2, effective={"path_selector": "service-time 0"}) == ""
     assert told({"path_selector": "round-robin 0"}, 2, dm_st="suspend") == told({"path_selector": "round-robin 0"}) == ""
+
+
+@pytest.mark.parametrize(
+    ("wanted", "queueing", "failed", "text"),
+    [
+        ("5", "on", 0, "without a time limit"),
+        ("5", "on", 2, "without a time limit"),
+        ("5", "-", 0, "without a time limit"),
+        ("queue", "30 chk", 0, "only for a limited time"),
+        ("queue", "12 sec", 2, "only for a limited time"),
+        ("fail", "on", 2, "queues I/O that finds no path"),
+    ],
+)
+def test_the_value_of_the_queueing_is_compared(wanted: str, queueing: str, failed: int, text: str) -> None:
+    assert text in told({"no_path_retry": wanted}, 2, queueing=queueing, features="1 queue_if_no_path", failed=failed)

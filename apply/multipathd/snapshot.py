@@ -1,0 +1,67 @@
+"""A compact record of every map of a host, taken immediately before and after `multipathd reconfigure`. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from apply.multipathd.topology import QUEUE, clean, size_bytes
+
+MAP_STATES_COMMAND = 'show maps raw format "%w|%d|%S|%Q|%N|%3|%r|%f|%n"'
+"""The name comes last because it may contain the separator."""
+PATH_STATES_COMMAND = 'show paths raw format "%w|%d|%S|%M"'
+
+
+class MapState(NamedTuple):
+    """One map. `device` is its `dm-N`, and `size` is in bytes (0 if unknown).
+
+    `queueing` is multipathd's word for it (`on`, `off`, `-`, `5 chk`, `12 sec`), and `queues` is the kernel's flag. `active_paths` includes
+    standby paths. `queued_seconds` is how long the map has counted down retries since the last `reconfigure`.
+    """
+
+    name: str
+    device: str
+    size: int
+    queueing: str
+    queues: bool
+    active_paths: int
+    queued_seconds: int
+    read_only: bool
+
+
+class PathState(NamedTuple):
+    """One path device. `size` is in bytes; it is 0 if the array has unmapped the LUN or if the size is unknown."""
+
+    size: int
+    marginal: bool = False
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The maps by WWID, and the paths by WWID and device name. Either all sizes of a LUN are exact, or all are rounded."""
+
+    maps: Mapping[str, MapState]
+    paths: Mapping[str, Mapping[str, PathState]]
+
+
+def parse_snapshot(maps: str, paths: str) -> Snapshot:
+    """Parse the answers to `MAP_STATES_COMMAND` and `PATH_STATES_COMMAND`, ignoring lines of another form. The sizes are rounded."""
+    states = {}
+    for line in maps.splitlines():
+        fields = [field.strip() for field in line.split("|", 8)]
+        if len(fields) == 9 and fields[0]:
+            wwid, device, size, queueing, active, queued, access, features, name = fields
+            queues = QUEUE in features.split()
+            states[wwid] = MapState(
+                clean(name), device, size_bytes(size) or 0, clean(queueing), queues, _count(active), _count(queued), access == "ro"
+            )
+    devices: dict[str, dict[str, PathState]] = {}
+    for line in paths.splitlines():
+        fields = [field.strip() for field in line.split("|")]
+        if len(fields) == 4 and fields[0]:
+            wwid, device, size, marginal = fields
+            devices.setdefault(wwid, {})[clean(device)] = PathState(size_bytes(size) or 0, marginal == "marginal")
+    return Snapshot(states, devices)
+
+
+def _count(text: str) -> int:
+    return int(text) if text.isdecimal() and len(text) < 20 else 0

@@ -1,0 +1,50 @@
+"""Creation of the missing maps of configured LUNs."""
+
+from collections.abc import Awaitable, Callable, Collection
+
+from apply.health.outcome import ApplyError
+from apply.multipathd.control import Daemon
+from apply.reconcile.maps.guard import MapGuard
+from apply.reconcile.maps.sizes import sizes_differ
+from store.codes.host import WWID_CREATE_FAILED
+from store.document import beyond
+
+DirectUse = Callable[[Collection[str]], Awaitable[str]]
+"""A function that returns what uses one of the given path devices directly, or an empty string."""
+
+
+class MissingMaps:
+    """The creator of missing maps on the host whose name is `node`. A simulated host has no `direct_use`."""
+
+    def __init__(self, daemon: Daemon, guard: MapGuard, direct_use: DirectUse | None, node: str) -> None:
+        self._daemon = daemon
+        self._guard = guard
+        self._direct_use = direct_use
+        self._node = node
+
+    async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, ApplyError]]:
+        """Run `add map` for each configured LUN that had paths but no map in the last reading. Raises MultipathdError.
+
+        Returns whether any map was created, and an error for each LUN that was skipped, by WWID. A LUN is skipped while one of its path
+        devices is used directly, because writes through the map and through the device would not see each other.
+        """
+        live = self._daemon.last
+        missing = sorted(wwid for wwid in beyond(configured, live.maps) if wwid in live.seen) if live is not None else []
+        if not missing:
+            return False, {}
+        snapshot, created, skipped = await self._guard.snapshot(), False, {}
+        for wwid in missing:
+            paths = snapshot.paths.get(wwid)
+            if wwid in snapshot.maps or not paths:
+                continue
+            if self._direct_use is not None and (use := await self._direct_use(paths)):
+                skipped[wwid] = self._skipped(wwid, use, "Stop using the path device directly")
+            elif sizes_differ(paths):
+                skipped[wwid] = self._skipped(wwid, "its paths differ in size", "Rescan its paths")
+            else:
+                created |= await self._daemon.add_map(wwid)
+        return created, skipped
+
+    def _skipped(self, wwid: str, cause: str, action: str) -> ApplyError:
+        hint = f"{action}, then run `pathmesh apply --now` on {self._node}."
+        return ApplyError(WWID_CREATE_FAILED, f"The map of {wwid} was not created: {cause}.", hint, wwid=wwid)

@@ -1,0 +1,89 @@
+"""The changes of maps during an apply that the edit did not ask for. Pure.
+
+Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, and reports those that it cannot repair.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from apply.files.render import OVERRIDES, text_of
+from apply.health.outcome import ApplyError
+from apply.multipathd.snapshot import MapState, PathState, Snapshot
+from apply.multipathd.topology import QUEUE
+from apply.reconcile.attempt import Attempt
+from apply.reconcile.maps.sizes import map_title
+from apply.reconcile.plan import sorted_names
+from store.codes.entry import Code
+from store.codes.host import MAP_CHANGED, MAP_HARMED
+
+Change = tuple[Code, str]
+
+
+def side_effects(attempt: Attempt, before: Snapshot, after: Snapshot) -> list[ApplyError]:
+    """Return a note for each unrequested difference between the two snapshots."""
+    notes = []
+    for wwid, old in sorted(before.maps.items()):
+        new, old_paths, new_paths = after.maps.get(wwid), before.paths.get(wwid, {}), after.paths.get(wwid, {})
+        if new is None:
+            changes = [(MAP_HARMED, "the map was removed")] if old_paths and not _is_leaving(attempt, wwid) else []
+        elif (old, old_paths) == (new, new_paths):
+            continue
+        else:
+            changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
+        notes += [ApplyError(code, f"Side effect of an apply on {map_title(wwid, old)}: {text}.", wwid=wwid) for code, text in changes]
+    return notes
+
+
+def _is_leaving(attempt: Attempt, wwid: str) -> bool:
+    was_configured = wwid in attempt.remembered.owned or wwid in attempt.saved_main.luns
+    return was_configured and wwid not in attempt.desired.allow_list
+
+
+def _map_changes(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> Iterator[Change]:
+    if 0 < new.size < old.size:
+        yield MAP_HARMED, f"the map was shrunk from {old.size} to {new.size} bytes"
+    elif new.size > old.size > 0:
+        yield MAP_CHANGED, "the map grew to the size of its LUN"
+    if new.name != old.name and not (attempt.desired.empty or wwid in attempt.names or _is_leaving(attempt, wwid)):
+        yield MAP_CHANGED, f"the map was renamed to {new.name}"
+    if new.read_only != old.read_only:
+        yield (MAP_HARMED, "the map became read-only") if new.read_only else (MAP_CHANGED, "the map became writable")
+    if not _edits_queueing(attempt, wwid) and not _restores_queueing(attempt, wwid, old, new):
+        yield from _queueing_changes(old, new)
+
+
+def _edits_queueing(attempt: Attempt, wwid: str) -> bool:
+    texts = [text_of(files.get(OVERRIDES)) for files in (attempt.saved, attempt.desired.rendered.files)]
+    if texts[0] != texts[1] and any(word in text for text in texts for word in ("no_path_retry", QUEUE)):
+        return True
+    old, new = attempt.saved_main.options_of(wwid), attempt.desired.rendered.main.options_of(wwid)
+    return any(old.get(keyword) != new.get(keyword) for keyword in ("no_path_retry", "features"))
+
+
+def _restores_queueing(attempt: Attempt, wwid: str, old: MapState, new: MapState) -> bool:
+    """Return whether a map has got the queueing that is configured for its LUN, without overruling an admin who had disabled it."""
+    wanted = attempt.desired.rendered.main.luns.get(wwid, {}).get("no_path_retry")
+    return old.queueing != "off" and new.queueing == {"queue": "on", "fail": "off"}.get(wanted or "", f"{wanted} chk")
+
+
+def _queueing_changes(old: MapState, new: MapState) -> Iterator[Change]:
+    """Yield the change of the queueing, unless multipathd made it because retries ran out or paths came or went."""
+    counting = old.queueing.endswith(" sec") or new.queueing.endswith(" sec")
+    if old.queues and not new.queues:
+        if not (new.queueing == "off" and not new.active_paths and old.queueing.endswith((" chk", " sec"))):
+            yield MAP_HARMED, "the map no longer queues I/O when all paths are down"
+    elif new.queues and not old.queues:
+        if counting:
+            yield MAP_CHANGED, "the map queues I/O again until its retries run out"
+        elif old.active_paths or not new.queueing.endswith(" chk"):
+            yield MAP_HARMED, "the map now queues I/O when all paths are down"
+    elif old.queues and old.queueing != new.queueing and (not counting or "on" in (old.queueing, new.queueing)):
+        yield MAP_HARMED, f"its queueing changed from `{old.queueing}` to `{new.queueing}`"
+
+
+def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[Change]:
+    if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
+        yield MAP_CHANGED, f"multipathd no longer treats {sorted_names(reinstated)} as marginal"
+    if lost := old.keys() - new.keys():
+        yield MAP_CHANGED, f"multipathd no longer uses {sorted_names(lost)}"
+    if found := new.keys() - old.keys():
+        yield MAP_CHANGED, f"multipathd now also uses {sorted_names(found)}"

@@ -1,0 +1,65 @@
+"""The maps that a `reconfigure` would damage irreversibly because of their sizes. Pure.
+
+multipathd rejects a map whose paths differ in size: it removes an unused one, and one in use loses its queueing. If all paths are smaller
+than the map, multipathd shrinks the map. A path of size 0 belongs to an unmapped LUN, and multipathd ignores its size.
+"""
+
+import shlex
+from collections.abc import Iterable, Mapping
+
+from apply.health.outcome import ApplyError
+from apply.multipathd.snapshot import MapState, PathState, Snapshot
+from apply.reconcile.plan import sorted_names
+from store.codes.host import MAP_AT_RISK
+
+
+def sizes_differ(paths: Mapping[str, PathState]) -> bool:
+    """Return whether multipathd would refuse to build a map from these paths."""
+    return len({path.size for path in paths.values()} - {0}) > 1
+
+
+def maps_at_risk(snapshot: Snapshot, node: str) -> dict[str, ApplyError]:
+    """Return an error for each map that a `reconfigure` would damage, by WWID. `node` is the name of this host, for the hints."""
+    errors = {}
+    for wwid, state in snapshot.maps.items():
+        paths = snapshot.paths.get(wwid, {})
+        if any(0 < path.size < state.size for path in paths.values()):
+            errors[wwid] = _shrunk(wwid, state, paths, node)
+        elif sizes_differ(paths):
+            errors[wwid] = _partly_grown(wwid, state, paths, node)
+    return errors
+
+
+def map_title(wwid: str, state: MapState) -> str:
+    """Return how messages refer to a map."""
+    return f"map {wwid}" if state.name == wwid else f"map {state.name} ({wwid})"
+
+
+def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+    smaller = sorted_names(device for device, path in paths.items() if 0 < path.size < state.size)
+    damage = "remove the map or disable its queueing" if sizes_differ(paths) else "shrink the map"
+    message = f"The apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {smaller}. Applying would {damage}."
+    hint = (
+        f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically. "
+        f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}."
+    )
+    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+
+
+def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+    largest = max(path.size for path in paths.values())
+    stale = [device for device, path in paths.items() if 0 < path.size < largest]
+    message = (
+        f"The apply is waiting for {map_title(wwid, state)}: its paths differ in size (old size on {sorted_names(stale)}). "
+        "Applying would remove the map or disable its queueing."
+    )
+    hint = (
+        f"Restore any failed paths and {_rescan(stale, node)}. Then run `multipathd resize map {shlex.quote(state.name)}` there. "
+        "The apply continues automatically."
+    )
+    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+
+
+def _rescan(devices: Iterable[str], node: str) -> str:
+    files = [shlex.quote(f"/sys/block/{device}/device/rescan") for device in sorted(devices) if device.startswith("sd")]
+    return f"rescan the paths on {node}" + (f" with `echo 1 | tee {' '.join(files)}`" if files else "")

@@ -1,0 +1,50 @@
+"""Detecting the direct use of a path device, on a directory that stands for the host."""
+
+from pathlib import Path
+
+import pytest
+
+from apply.host.sysfs import Sysfs
+from apply.volumes import direct_use as module
+from apply.volumes.direct_use import direct_use
+
+pytestmark = pytest.mark.anyio
+
+
+@pytest.fixture
+def root(tmp_path: Path) -> Path:
+    files = {
+        "sys/block/sda/dev": "8:0",
+        "sys/block/sda/device/wwid": "naa.6001",
+        "sys/block/sdb/dev": "8:16",
+        "sys/block/sdb/device/wwid": "naa.6001",
+        "sys/block/sdb/sdb1/dev": "8:17",
+        "sys/block/sdb/sdb1/partition": "1",
+        "proc/self/mountinfo": "",
+    }
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    return tmp_path
+
+
+async def test_a_mounted_partition_and_a_holder_are_direct_uses(root: Path) -> None:
+    assert await direct_use(["sda", "sdb", "sdz"], root) == ""
+    (root / "proc/self/mountinfo").write_text("36 1 8:17 / /srv rw - ext4 /dev/sdb1 rw\n")
+    assert await direct_use(["sda", "sdb"], root) == "sdb1 is mounted on /srv"
+    (root / "sys/block/sda/holders/dm-7").mkdir(parents=True)
+    assert await direct_use(["sda"], root) == "sda is held by dm-7"
+
+
+async def test_an_open_device_is_a_direct_use_unless_multipathd_has_it_open(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    programs = {"8:0": ("multipathd",), "8:16": ("kvm 100", "multipathd")}
+    monkeypatch.setattr(module, "openers", lambda numbers, _root: {number: programs[number] for number in numbers if number in programs})
+    assert await direct_use(["sda"], root) == ""
+    assert await direct_use(["sda", "sdb"], root) == "sdb is opened by kvm 100"
+
+
+def test_disks_that_multipathd_does_not_list_are_read_each_time(root: Path) -> None:
+    sysfs = Sysfs(root / "sys")
+    assert sysfs.disks_except({"sda"}) == {"sdb": "36001"}
+    (root / "sys/block/sdb/device/wwid").write_text("naa.6002\n")
+    assert sysfs.disks_except({"sda"}) == {"sdb": "36002"}
