@@ -108,6 +108,7 @@ async def get_readyz(node: Node, _: Request) -> Response:
     """Ready: this node knows its own membership, so what it answers is the cluster's word and not an empty page."""
     engine = node.runner.engine
     if engine.name_taken:
+        node.runner.require_writable()  # The other holder of the name may be this node with other keys.
         raise UnavailableError("another node holds this node's name", code=NAME_TAKEN)
     if node.departure.left:
         raise UnavailableError("this node has left the cluster", code=LEFT)

@@ -98,6 +98,7 @@ def test_unsigned_keys_are_not_reported_as_a_taken_name(pair: Pair, live_node: A
     with live_node(pair.second) as node:
         for answer in (write(node), *(node.ask("POST", path, {}) for path in ("/v1/members/tokens", "/v1/leave", "/v1/keys/rotate"))):
             assert answer.json["code"] == "key-unsigned" and "`pathmesh key accept -` on n1" in answer.json["hint"]
+        assert node.ask("GET", "/readyz").json["code"] == "key-unsigned"
         assert pair.first.ask("POST", "/v1/keys/accept", {"text": node.get("/v1/keys")["request"]}).status == 200
         wait_for("n2 accepts writes", lambda: write(node).status == 200)
 
