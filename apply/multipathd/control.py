@@ -150,9 +150,12 @@ class Daemon:
         """Repeat an admin's `disablequeueing`; return False if multipathd refuses. Raises MultipathdError."""
         return await self._done(f'disablequeueing map "{name}"')
 
-    async def add_map(self, wwid: str) -> bool:
-        """Create the map of a LUN from its paths; return False if multipathd refuses. Raises MultipathdError."""
-        return await self._done(f'add map "{wwid}"')
+    async def add_map(self, wwid: str) -> None:
+        """Ask multipathd to create the map of a LUN. Raises MultipathdError.
+
+        Only a later reading shows the result: 0.9.4 answers `fail` for a map with an alias, although it creates the map.
+        """
+        await self._done(f'add map "{wwid}"')
 
     async def _serves(self, name: str) -> bool:
         """Whether a path of a map serves I/O at this moment; the daemon's count of paths has the standby ones in it."""

@@ -29,6 +29,8 @@ from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
 """The share of the time to settle that a host gets whose files nobody touched: most of what is wrong there stays wrong."""
+ADD_MAP_PATIENCE = 0.3
+"""The share of the time to settle for a map to appear after `add map`. It is short because a rollback may be waiting."""
 
 
 class Writing:
@@ -78,8 +80,8 @@ class Writing:
 
     async def _with_missing_maps(self, attempt: Attempt, findings: Findings) -> Findings:
         """Create the missing maps of configured LUNs, and return the findings after that."""
-        created, skipped = await self._missing.create(attempt.names)
-        findings = await self._steps.read_back(attempt) if created else findings
+        requested, skipped = await self._missing.create(attempt.names)
+        findings = await self._steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
         explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
         return replace(findings, luns=tuple(explained))
 

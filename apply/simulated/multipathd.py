@@ -451,7 +451,7 @@ class Daemon:
         members = [p for p in self.paths.values() if p.lun.wwid == wwid]
         if members and wwid not in self.maps:
             self._join(wwid, members, frozenset({wwid}))
-        return wwid in self.maps
+        return wwid in self.maps and (self.maps[wwid].name == wwid or not self.release.denies_added_alias)
 
     def remove_map(self, name: str) -> bool:
         m = self.find_map(name)

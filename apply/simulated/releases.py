@@ -38,6 +38,11 @@ class Release:
         return self.number is not None and self.number >= (0, 9, 6)
 
     @property
+    def denies_added_alias(self) -> bool:
+        """`add map WWID` answers `fail` for a map with an alias, although it creates the map."""
+        return self.number is not None and self.number <= (0, 9, 4)
+
+    @property
     def forgets_marginal(self) -> bool:
         """`reconfigure` puts marginal paths back into use."""
         return self.number is not None

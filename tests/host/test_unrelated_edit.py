@@ -19,7 +19,8 @@ def show(node: Node, name: str, form: str) -> str:
 
 
 def devices(node: Node, name: str) -> list[str]:
-    return [path.device for path in node.san.paths(lun(LUNS[name]))]
+    rows = map(str.split, node.guest.run(["multipathd", "show", "paths", "raw", "format", "%d %w"]).out.splitlines())
+    return sorted(row[0] for row in rows if row[1:] == [lun(LUNS[name])])
 
 
 def resize_on_array(node: Node, name: str, mebibytes: int) -> None:

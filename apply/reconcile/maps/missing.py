@@ -25,14 +25,14 @@ class MissingMaps:
     async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, ApplyError]]:
         """Run `add map` for each configured LUN that had paths but no map in the last reading. Raises MultipathdError.
 
-        Returns whether any map was created, and an error for each LUN that was skipped, by WWID. A LUN is skipped while one of its path
+        Returns whether any map was requested, and an error for each LUN that was skipped, by WWID. A LUN is skipped while one of its path
         devices is used directly, because writes through the map and through the device would not see each other.
         """
         live = self._daemon.last
         missing = sorted(wwid for wwid in beyond(configured, live.maps) if wwid in live.seen) if live is not None else []
         if not missing:
             return False, {}
-        snapshot, created, skipped = await self._guard.snapshot(), False, {}
+        snapshot, requested, skipped = await self._guard.snapshot(), False, {}
         for wwid in missing:
             paths = snapshot.paths.get(wwid)
             if wwid in snapshot.maps or not paths:
@@ -42,8 +42,9 @@ class MissingMaps:
             elif sizes_differ(paths):
                 skipped[wwid] = self._skipped(wwid, "its paths differ in size", "Rescan its paths")
             else:
-                created |= await self._daemon.add_map(wwid)
-        return created, skipped
+                await self._daemon.add_map(wwid)
+                requested = True
+        return requested, skipped
 
     def _skipped(self, wwid: str, cause: str, action: str) -> ApplyError:
         hint = f"{action}, then run `pathmesh apply --now` on {self._node}."
