@@ -59,7 +59,8 @@ class Pending:
                 self._reported |= {each.id: each for each in situation.troubles[key]}
                 known.add(key)
         frozen = {key for key in (*last_marks, *known) if situation.is_frozen(key)}
-        current = {name: each for name, each in self.current.items() if name[0] in known or name[0] not in frozen}
+        undecided = frozen - known if situation.settling else set()  # after a restart they may yet return to what was reported
+        current = {name: each for name, each in self.current.items() if name[0] not in undecided}
         worse = worsened(current, self._reported)
         better = improved(current, {name: each for name, each in self._reported.items() if name[0] not in frozen})
         flapping = {each.place for each in self.current.values() if each.finding.code == FLAPPING}
