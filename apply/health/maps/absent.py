@@ -36,7 +36,7 @@ def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baselin
         return unknown_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
     lun = view.model.luns.get(wwid)
     seen = view.seen.get(wwid)
-    expected = expectation(view, lun, wwid, baseline)
+    expected, record = expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
     detail = MapDetail(
         alias=lun.alias if lun else None,
         vendor=array_name(seen.vendor) if seen else "",
@@ -46,9 +46,11 @@ def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baselin
         paths={**no_paths(), "visible": len(seen.hcil) if seen else 0, "expected": expected.count, "expected_source": expected.source},
         missing_paths=sorted(expected.names),
         flags=[
-            *view.disk_record(wwid, baseline).risks,
+            *record.risks,
             *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else []),
         ],
+        serials=list(record.serials) or UNSET,
+        confirmed_serials=sorted(view.disk_acceptance(wwid).confirmation.serials) or UNSET,
         baseline=list(baseline.identities),
         acked=baseline.told_acceptance(),
     ).told()

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Collection
 from functools import lru_cache
+from typing import Any
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -149,6 +150,10 @@ def _detail(
     accepted = view.disk_acceptance(wwid)
     accepted_size = pending_size(disk, view.disk_record(wwid, baseline), accepted) if disk is not None else None
     count = [path.cls for path in found.paths].count
+    # Without paths the last serial numbers still count: losing sight of a different disk does not end the risk.
+    identity: dict[str, Any] = (
+        disk.told._asdict() if disk is not None else {"serials": [*view.disk_record(wwid, baseline).serials] or UNSET}
+    )
     return MapDetail(
         alias=None if found.map.name == wwid else clean(found.map.name),
         vendor=array_name(found.map.vend),
@@ -168,7 +173,7 @@ def _detail(
         missing_paths=sorted(expected.names - {path.id for path in found.paths}),
         queueing=queueing(found.map),
         path_list=listed,
-        **(disk.told._asdict() if disk is not None else {}),
+        **identity,
         confirmed_serials=sorted(accepted.confirmation.serials) or UNSET,
         confirmed_products=sorted(accepted.confirmation.products) or UNSET,
         accepted_size=accepted_size or UNSET,
