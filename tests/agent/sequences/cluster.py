@@ -1,0 +1,239 @@
+"""Three agents with simulated hosts in one process, under a fake clock.
+
+Polling, gossip, diagnosis, reports and alerts are the real code. Only the apply loop is left out. The gossip protocol has a clock of its
+own that advances by one second in each round, so that ten minutes can pass for health and alerts without a thousand heartbeats.
+"""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from random import Random
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import patch
+
+from agent.alerts.destinations import Destination, NotSent
+from agent.alerts.loop import Alerts
+from agent.alerts.message import Message
+from agent.cluster.members import Members
+from agent.disk.birth import Birth
+from agent.edits.writer import Expected, Writer
+from agent.events.alarms import Alarms
+from agent.host.loops import Host
+from agent.host.poll_loop import PollLoop
+from agent.host.state import HostState
+from agent.picture.picture import Picture
+from agent.settings.file import GossipSettings, MultipathSettings, NodeSettings, Settings
+from apply.health.collect import HealthCollector
+from apply.health.outcome import ApplyOutcome, ApplyState
+from apply.host.path_facts import NoFacts
+from apply.simulated.commands import answer
+from apply.simulated.multipathd import Daemon
+from gossip.engine import TICK_MS, Engine
+from gossip.events import Publish, Tick
+from gossip.join.tokens import TokenBook
+from gossip.runner import Runner, boottime_ms
+from gossip.state import Identity
+from gossip.wire.memory import MemoryTransport, Network
+from store.health.rows import decode_stream, encode_stream
+from store.records import MemoryRecords
+from store.replica.level import LEVEL, LEVEL_KEY, level_value
+from tests.agent.conftest import MemoryLog
+from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth
+
+
+class Clock:
+    """The fake time: `now` is in seconds, `gossip_ms` is the protocol's clock."""
+
+    def __init__(self) -> None:
+        self.now = 1000.0
+        self.gossip_ms = 1_000_000
+
+    def monotonic(self) -> float:
+        return self.now
+
+    def wall(self) -> float:
+        return 1_700_000_000 + self.now
+
+    @contextlib.contextmanager
+    def installed(self) -> Iterator[None]:
+        """Replace the clocks of the process. Hypothesis needs the real ones between steps."""
+        collector = partial(HealthCollector, monotonic=self.monotonic, wall=self.wall)
+        with (
+            patch.multiple(time, monotonic=self.monotonic, time=self.wall, clock_gettime_ns=lambda _: self.gossip_ms * 1_000_000),
+            patch("agent.host.poll_loop.HealthCollector", collector),
+        ):
+            yield
+
+
+def device(wwid: str, path: int) -> str:
+    """Return the name of a path's block device."""
+    return "sd" + "abcdefgh"[LUNS.index(wwid) * len(PATHS) + path]
+
+
+class SimulatedHost(NoFacts):
+    """A simulated multipathd that shows the true state. It serves as the agent's client and as its empty sysfs."""
+
+    def __init__(self, directory: Path, name: str, truth: Truth, clock: Clock) -> None:
+        self.root = directory / name
+        self._name, self._truth, self._clock = name, truth, clock
+        self.root.mkdir()
+        (self.root / "wwids").write_text("".join(f"/{wwid}/\n" for wwid in LUNS))
+        self._write()
+        self.boot()
+
+    def boot(self) -> None:
+        self._daemon = Daemon(self.root, self.root / "luns.toml", self._clock.monotonic)
+
+    def update(self) -> None:
+        """Show the current true state."""
+        self._write()
+        self._daemon.refresh()
+
+    def run(self, command: str) -> str:
+        return answer(self._daemon, command, root=True)
+
+    async def ask(self, command: str) -> str:
+        return self.run(command)
+
+    def conversation(self) -> contextlib.AbstractContextManager["SimulatedHost"]:
+        return contextlib.nullcontext(self)
+
+    def _write(self) -> None:
+        (self.root / "luns.toml").write_text("".join(self._lun(wwid, self._truth.luns[self._name, wwid]) for wwid in LUNS))
+
+    def _lun(self, wwid: str, lun: HostLun) -> str:
+        text = f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "DISK"\nsize_bytes = {lun.size * 2**30}\nopen = true\n'
+        text += f'serial = "{lun.serial}"\n'
+        for path in sorted(set(PATHS) - lun.having(PathState.GONE)):
+            state = "faulty" if lun.paths[path] is PathState.FAILED else "ready"
+            text += f'[[lun.path]]\ndev = "{device(wwid, path)}"\nstate = "{state}"\ntarget_wwnn = "0x5001438024200000"\n'
+            text += f'host_wwpn = "0x2100000e1e000{self._name[1]}0{path % 2}"\ntarget_wwpn = "0x500143802420000{path + 1}"\n'
+        return text
+
+
+class Disk:
+    """The state that survives a restart of an agent."""
+
+    def __init__(self, edits: list[Any]) -> None:
+        self.log, self.records, self.epoch = MemoryLog(), MemoryRecords(), 0
+        self.log.edits += edits
+        self.streams: dict[str, bytes] = {}
+
+
+class Agent:
+    """One run of an agent, wired as in `agent.main`. It stands in for `Node` and for `Host`."""
+
+    tell_also = Host.tell_also
+
+    def __init__(self, cluster: "Cluster", name: str) -> None:
+        scribe, disk, host = cluster.scribe, cluster.disks[name], cluster.hosts[name]
+        disk.epoch += 1
+        nonce = f"{name} {disk.epoch}".encode().ljust(16, b".")
+        identity = Identity(name, scribe.actor(name), disk.epoch, nonce, partial(scribe.sign, name), scribe.verify)
+        streams = {node: decode_stream(row, boottime_ms()) for node, row in disk.streams.items()}
+        self.engine = engine = Engine(identity, scribe.replica(*disk.log.edits), streams, Random(nonce), boottime_ms())
+        member = engine.replica.registry.by_name[name]
+        self.settings = Settings(node=NodeSettings(name=name, state_dir=host.root), gossip=GossipSettings(advertise=member.endpoint))
+        self.birth, self.picture, self.alarms = Birth(name, identity.actor, scribe.cluster, "san"), Picture(engine), Alarms()
+        self.transport = MemoryTransport(cluster.network, member.curve_key, member.endpoint, engine.allowed, self._received)
+        self.runner = Runner(engine, self.transport, disk.log, published=self._published, alarmed=lambda _: None)
+        self.writer = Writer(engine, self.runner, self.picture)
+        self.members = Members(engine, self.writer, self.picture, TokenBook(disk.records), self.birth)
+        self._state = HostState(name, MultipathSettings(udev="off"))
+        self._polling = PollLoop(self._state, host, host, disk.records, self.picture, engine, storages=list, uptime=lambda: 86_400)
+        self._polling.attach(self.runner)
+        self.host, self.skew, self.unserved = self, SimpleNamespace(known=dict), {}
+        self.logins, self.keys = SimpleNamespace(fault=""), SimpleNamespace(unsigned=False)
+        with patch("agent.alerts.loop.destinations", lambda *_: [Destination("inbox", "inbox", cluster.deliver)]):
+            self.alerts = Alerts(self, disk.records, asyncio.Event())
+        self.runner._perform(engine.start(boottime_ms()))
+
+    @property
+    def reach(self) -> Any:
+        return self._polling.reach
+
+    async def poll(self) -> None:
+        digest = self.picture.config.apply_digest
+        if self._state.outcome is None or self._state.outcome.applied != digest:
+            self._state.outcome = ApplyOutcome(ApplyState.IN_SYNC, digest, digest, time.time())
+        self._state.poll.clear()
+        await self._polling._poll()
+        self._state.polled.set()
+
+    async def check_alerts(self) -> None:
+        async with asyncio.TaskGroup() as group:
+            await self.alerts._look(group)
+        if self._state.poll.is_set():  # the other nodes learn from the next poll what was sent
+            await self.poll()
+
+    def _received(self, event: Any) -> None:
+        self.runner.dispatch(event)
+
+    def _published(self, change: Publish) -> None:
+        self.picture.news(change)
+        self._polling.news(change)
+
+
+class Cluster:
+    """The agents and their hosts. `inbox` has every alert, in order."""
+
+    def __init__(self, scribe: Any, directory: Path, truth: Truth, clock: Clock) -> None:
+        self.scribe, self.clock, self.network = scribe, clock, Network()
+        first = NODES[0]
+        edits = [scribe.founding(first)]
+        for name in NODES[1:]:
+            edits.append(scribe.registration(first, scribe.member(name), {scribe.actor(first): len(edits)}))
+        edits.append(scribe.edit(first, {LEVEL_KEY: level_value(LEVEL)}, {scribe.actor(first): len(edits)}))
+        self.disks = {name: Disk(edits) for name in NODES}
+        self.hosts = {name: SimulatedHost(directory, name, truth, clock) for name in NODES}
+        self.agents: dict[str, Agent] = {}
+        self.inbox: list[Message] = []
+        self.inbox_is_down = False
+
+    async def set_up(self) -> None:
+        """Start all agents, configure the LUNs, and wait until their paths are learned."""
+        for name in NODES:
+            await self.start(name)
+        await self.round(1)
+        luns = {f"wwid/{wwid}": {"alias": f"vm-{number}", "nodes": ",".join(NODES)} for number, wwid in enumerate(LUNS)}
+        await self.agents[NODES[0]].writer.change(luns, Expected())
+        for seconds in (1, 1, 601, 1):
+            await self.round(seconds)
+
+    async def start(self, name: str) -> None:
+        agent = self.agents[name] = Agent(self, name)
+        await agent.alerts.open()
+
+    async def stop(self, name: str) -> None:
+        agent = self.agents.pop(name)
+        await agent.runner.stop()
+        agent.transport.close()
+        self.disks[name].streams = {node: encode_stream(each) for node, each in agent.engine.exchange.streams.items() if node != name}
+
+    async def round(self, seconds: float) -> None:
+        """Let time pass. Then each agent polls its host, shares the result, and sends the alerts that are due."""
+        self.clock.now += seconds
+        agents = [self.agents[name] for name in sorted(self.agents)]
+        for agent in agents:
+            await agent.poll()
+        await self._gossip()
+        for agent in agents:
+            await agent.check_alerts()
+        await self._gossip()
+
+    async def deliver(self, message: Message) -> None:
+        if self.inbox_is_down:
+            raise NotSent("connection refused")
+        self.inbox.append(message)
+
+    async def _gossip(self) -> None:
+        self.clock.gossip_ms += TICK_MS
+        self.network.retry()
+        for agent in self.agents.values():
+            agent.runner.dispatch(Tick())
+        while self.network.run() or any(agent.runner._commits for agent in self.agents.values()):
+            await asyncio.sleep(0)

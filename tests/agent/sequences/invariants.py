@@ -1,0 +1,123 @@
+"""The invariants of the sequence test. Each failure names the invariant that it breaks."""
+
+from collections.abc import Mapping, Sequence
+
+from agent.alerts.message import Message
+from tests.agent.sequences.interfaces import UNKNOWN, Answers, Problem, cell_level, problems, worst
+from tests.agent.sequences.truth import LUNS, Level, Truth
+
+_OUTAGE = frozenset({"all-paths-failed", "no-paths", "io-hangs", "not-visible"})
+
+
+def _no_better(interface: str, shown: int, least: Level, about: object) -> None:
+    """An unknown state is an honest answer to a warning, but it must not hide an error."""
+    level = Level.WARNING if shown == UNKNOWN else shown
+    assert level >= least, f"better than the truth: {interface} shows {shown!r} for {about}, which is {least.name}"
+
+
+def _same(subject: object, **answers: object) -> None:
+    first, *rest = answers.values()
+    assert all(each == first for each in rest), f"interfaces disagree about {subject}: {answers}"
+
+
+def no_interface_is_better_than_the_truth(truth: Truth, now: float, name: str, answers: Answers) -> None:
+    """Check the answers of the agent `name`."""
+    least = truth.cluster_at_least(now)
+    _no_better("check", answers.check, least, "the cluster")
+    _no_better("metrics", answers.cluster_metric, least, "the cluster")
+    _no_better("status", worst(answers.status), least, "the cluster")
+    for place in truth.counted():
+        least = truth.at_least(*place, now)
+        _no_better("status", worst(answers.status, *place), least, place)
+        _no_better("matrix", cell_level(answers.matrix_cells[place]), least, place)
+        assert answers.matrix_cells[place]["paths"]["usable"] == truth.luns[place].usable, f"wrong number of paths for {place}"
+    for wwid in LUNS:
+        least = truth.at_least(name, wwid, now)
+        _no_better("doctor", worst(answers.doctor, name, wwid), least, (name, wwid))
+        if name not in truth.maintenance:
+            _no_better("check --node", answers.own_checks[wwid], least, (name, wwid))
+            _no_better("metrics", answers.own_status_metrics[wwid], least, (name, wwid))
+
+
+def there_is_no_false_alarm(truth: Truth, now: float, answers: Answers) -> None:
+    for place in truth.counted():
+        shown = worst(answers.status, *place)
+        assert shown <= truth.at_most(*place, now), f"false alarm: {place} has {answers.status}"
+    assert not any(each.node in truth.maintenance for each in answers.status), f"false alarm in maintenance: {answers.status}"
+
+
+def all_interfaces_agree(truth: Truth, everybody: Mapping[str, Answers]) -> None:
+    _same("the problems", **{name: answers.status for name, answers in everybody.items()})
+    for name, answers in everybody.items():
+        _same("the cluster", check=answers.check, metrics=answers.cluster_metric)
+        if answers.check != UNKNOWN:
+            _same("the cluster", check=answers.check, status=worst(answers.status))
+        for place, cell in answers.matrix_cells.items():
+            _same(place, matrix=cell, status={key: value for key, value in answers.status_cells[place].items() if key != "age_seconds"})
+        if name not in truth.maintenance:
+            _agree_about_own_luns(name, answers)
+
+
+def _agree_about_own_luns(name: str, answers: Answers) -> None:
+    for wwid in LUNS:
+        place = (name, wwid)
+        _same(place, status=_of(answers.status, place), doctor=_of(answers.doctor, place))
+        _same(place, check=answers.own_checks[wwid], metrics=answers.own_status_metrics[wwid])
+        _same(place, matrix=answers.matrix_cells[place]["paths"]["usable"], metrics=answers.own_usable_metrics[wwid])
+        # Data at risk on another node concerns every node that has the LUN.
+        at_risk = {each for each in answers.status if each.wwid == wwid and each.code in ("lun-shrunk", "merged-luns")}
+        _same(place, check=answers.own_checks[wwid], status=worst(_of(answers.status, place) | at_risk))
+
+
+def _of(found: set[Problem], place: tuple[str, str]) -> set[Problem]:
+    return {each for each in found if (each.node, each.wwid) == place}
+
+
+# -- alerts -----------------------------------------------------------------------------------------------------------
+
+
+def _last(inbox: Sequence[Message]) -> tuple[set[Problem], dict[tuple[str, str], int]]:
+    """Return the problems and the numbers of usable paths in the last alert."""
+    last = inbox[-1] if inbox else {"findings": [], "luns": []}
+    return problems(last["findings"]), {(lun["node"], lun["wwid"]): lun["usable"] for lun in last["luns"]}
+
+
+def every_error_is_alerted(truth: Truth, now: float, inbox: Sequence[Message]) -> None:
+    """This holds within seconds, regardless of the gathering time. Only a missing map may wait, for 30 s after its agent has started."""
+    alerted, _ = _last(inbox)
+    for place in truth.counted():
+        if truth.at_least(*place, now) is Level.CRITICAL and truth.luns[place].map_size:
+            _no_better("the last alert", worst(alerted, *place), Level.CRITICAL, place)
+
+
+def every_worsening_is_alerted(truth: Truth, now: float, inbox: Sequence[Message]) -> None:
+    """This holds after the grace time and the gathering time, also for a flapping LUN."""
+    alerted, usable = _last(inbox)
+    _no_better("the last alert", worst(alerted), truth.cluster_at_least(now), "the cluster")
+    for place in truth.counted():
+        least, paths = truth.at_least(*place, now), truth.luns[place].usable
+        _no_better("the last alert", worst(alerted, *place), least, place)
+        assert least is Level.OK or usable[place] <= paths, f"better than the truth: the last alert has {usable}, {place} has {paths}"
+
+
+def the_last_alert_describes_the_present(truth: Truth, inbox: Sequence[Message], answers: Answers, *, exactly: bool) -> None:
+    """The alert may be worse than the present for a node in maintenance, and unless `exactly` for a flapping LUN."""
+    alerted, usable = _last(inbox)
+    for place in truth.counted():
+        paths, current = truth.luns[place].usable, _of(answers.status, place)
+        if exactly or not any(each.code == "flapping" for each in current):
+            assert _of(alerted, place) == current, f"outdated alert: {_of(alerted, place)} for {current}"
+            assert not current or usable[place] == paths, f"outdated alert: {usable}, {place} has {paths}"
+    silent = {each.node for each in alerted if each.code.startswith("reporter-")} - truth.maintenance
+    assert silent == truth.stopped - truth.maintenance, f"outdated alert: it reports {silent} as unreachable"
+
+
+def a_new_alert_is_true(truth: Truth, now: float, alert: Message, before: Sequence[Message], *, only_recovery: bool) -> None:
+    """Check an alert as it is sent. `only_recovery` means that nothing has got worse since the alert before it."""
+    if alert["kind"] == "resolved":
+        _no_better("a resolved alert", Level.OK, truth.cluster_at_least(now), "the cluster")
+        hidden = {each.node for each in _last(before)[0]} & truth.maintenance
+        assert not hidden, f"maintenance of {hidden} was reported as resolved"
+    if only_recovery:
+        over = [each for each in problems(alert["findings"]) if each.code in _OUTAGE and truth.luns[each.node, each.wwid].usable]
+        assert not over, f"a recovery sent an outage: {over}"

@@ -1,0 +1,232 @@
+"""The steps of the sequence test. Each changes the truth and the cluster alike, and is followed by one poll on every node."""
+
+import asyncio
+import contextlib
+import sys
+import tempfile
+from collections.abc import Coroutine, Iterable
+from pathlib import Path
+from typing import Any
+
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
+
+from agent.edits.accept import accept
+from agent.edits.disks import accept_size, confirm_disk
+from store.errors import UsageError
+from tests.agent.sequences import invariants
+from tests.agent.sequences.cluster import Agent, Clock, Cluster, device
+from tests.agent.sequences.interfaces import ask
+from tests.agent.sequences.truth import FIRST_SIZE_GIB, FLAP_SECONDS, LUNS, NODES, PATHS, SERIALS, PathState, Truth
+
+# Most steps hit the same LUN, because faults that follow each other in one place are the subject of this test.
+a_node = st.sampled_from((*NODES, "n2"))
+some_nodes = st.sampled_from([("n2",), ("n1",), NODES, ("n2", "n3")])
+a_lun = st.sampled_from((LUNS[0], LUNS[0], LUNS[0], LUNS[1]))
+some_paths = st.sampled_from([(0,), (0, 1), (1, 2, 3), (0, 1, 2), PATHS])
+
+ERROR_DELAY = (1, 1, 3, 6, 3)
+"""The seconds between the rounds of a wait. An error is alerted within this time."""
+WARNING_DELAY = (20, 3, 125, 3)
+"""The further rounds after which anything worse is alerted: the grace time, and then the gathering time."""
+RECOVERY_DELAY = (35, 125)
+"""The further rounds after which an improvement is alerted, even if another message has just been sent."""
+
+
+class Sequences(RuleBasedStateMachine):
+    """A healthy cluster of three nodes and two LUNs, and everything that can happen to it."""
+
+    def __init__(self, scribe: Any) -> None:
+        super().__init__()
+        self._directory, self._loop = tempfile.TemporaryDirectory(), asyncio.new_event_loop()
+        self.truth, self.clock = Truth(), Clock()
+        self.cluster = Cluster(scribe, Path(self._directory.name), self.truth, self.clock)
+        self._step_times: list[float] = []
+        self._worsened_at = self._alerted_at = 0.0
+        self._run(self.cluster.set_up())
+        assert not self.cluster.inbox
+
+    def teardown(self) -> None:
+        """End each sequence with a check of all invariants, unless it has already failed."""
+        with self._directory, contextlib.closing(self._loop):
+            try:
+                if sys.exception() is None:
+                    self.minutes_pass(long=False)
+            finally:
+                self._loop.run_until_complete(self._loop.shutdown_default_executor())
+
+    # -- paths and sizes ----------------------------------------------------------------------------------------------
+
+    @rule(nodes=some_nodes, wwid=a_lun, paths=some_paths)
+    def paths_fail(self, nodes: Iterable[str], wwid: str, paths: Iterable[int]) -> None:
+        self._set_paths(nodes, wwid, paths, PathState.FAILED)
+
+    @rule(nodes=some_nodes, wwid=a_lun, paths=some_paths)
+    def paths_vanish(self, nodes: Iterable[str], wwid: str, paths: Iterable[int]) -> None:
+        self._set_paths(nodes, wwid, paths, PathState.GONE)
+
+    @rule(nodes=some_nodes, wwid=a_lun, paths=some_paths)
+    def paths_return(self, nodes: Iterable[str], wwid: str, paths: Iterable[int]) -> None:
+        self._set_paths(nodes, wwid, paths, PathState.UP)
+
+    @rule(node=a_node, wwid=a_lun, times=st.sampled_from((3, 2)))
+    def a_path_bounces(self, node: str, wwid: str, times: int) -> None:
+        for state in (PathState.FAILED, PathState.UP) * times:
+            self._set_paths([node], wwid, [0], state)
+
+    @rule(nodes=some_nodes, wwid=a_lun, size=st.sampled_from((FIRST_SIZE_GIB // 2, FIRST_SIZE_GIB, FIRST_SIZE_GIB * 2)))
+    def size_changes(self, nodes: Iterable[str], wwid: str, size: int) -> None:
+        """The array resizes the LUN, and these nodes rescan it."""
+        for node in nodes:
+            self.truth.luns[node, wwid].size = size
+            self.cluster.hosts[node].update()
+        self._after_step()
+
+    @rule(nodes=some_nodes, wwid=a_lun)
+    def map_is_resized(self, nodes: Iterable[str], wwid: str) -> None:
+        for node in nodes:
+            lun, host = self.truth.luns[node, wwid], self.cluster.hosts[node]
+            host.run(f"resize map {wwid}")
+            for path in lun.having(PathState.LEFT_OUT):
+                host.run(f"add path {device(wwid, path)}")
+            lun.resize_map()
+        self._after_step()
+
+    @rule(node=a_node, wwid=a_lun, serial=st.sampled_from(SERIALS))
+    def serial_number_changes(self, node: str, wwid: str, serial: str) -> None:
+        self.truth.luns[node, wwid].serial = serial
+        self.cluster.hosts[node].update()
+        self._after_step()
+
+    # -- agents and admins --------------------------------------------------------------------------------------------
+
+    @precondition(lambda self: len(self.cluster.agents) > 1)
+    @rule(node=a_node)
+    def agent_stops(self, node: str) -> None:
+        self._stop(node)
+        self._after_step(rounds=3)
+
+    @rule(node=a_node, reboot=st.booleans())
+    def agent_restarts(self, node: str, reboot: bool) -> None:
+        self._stop(node)
+        for wwid in LUNS:
+            self.truth.luns[node, wwid].failures.clear()
+            if reboot:
+                self.truth.luns[node, wwid].reboot()
+        if reboot:
+            self.cluster.hosts[node].boot()
+        self.truth.stopped.remove(node)
+        self._run(self.cluster.start(node))
+        self._after_step(rounds=3)
+
+    @rule(node=a_node, wwid=a_lun)
+    def paths_are_accepted(self, node: str, wwid: str) -> None:
+        agent, lun = self._admin(), self.truth.luns[node, wwid]
+        options: dict[str, Any] = {"by": agent.birth.name, "reason": "", "expires_seconds": None, "dry_run": False}
+        try:
+            self._run(accept(agent.picture, agent.writer, wwid, [node], **options))
+        except UsageError:
+            assert node in self.truth.stopped or not lun.usable
+        else:
+            lun.expected = lun.in_map
+            self.truth.paths_accepted.add(wwid)
+        self._after_step(rounds=2)
+
+    @precondition(lambda self: any(lun.seen_at_risk for lun in self.truth.luns.values()))
+    @rule(wwid=a_lun)
+    def size_is_accepted(self, wwid: str) -> None:
+        agent = self._admin()
+        with contextlib.suppress(UsageError):  # a refusal changes nothing
+            size = self._run(accept_size(agent.picture, agent.writer, wwid, shown=None, reason="", dry_run=False)).size // 2**30
+            luns = [self.truth.luns[node, wwid] for node in NODES]
+            assert any(size in (lun.size, lun.accepted_size) for lun in luns)
+            for lun in luns:
+                lun.accepted_size = size
+        self._after_step(rounds=2)
+
+    @precondition(lambda self: any(map(self.truth.two_disks, LUNS)))
+    @rule(wwid=a_lun)
+    def disk_is_confirmed(self, wwid: str) -> None:
+        agent = self._admin()
+        with contextlib.suppress(UsageError):  # a refusal changes nothing
+            self._run(confirm_disk(agent.picture, agent.writer, wwid, shown=None, reason="", dry_run=False))
+            self.truth.confirmed_serials[wwid] = self.truth.serials(wwid)
+        self._after_step(rounds=2)
+
+    @rule(node=a_node)
+    def maintenance_begins_or_ends(self, node: str) -> None:
+        self.truth.maintenance ^= {node}
+        begins = node in self.truth.maintenance
+        self._run(self._admin().members.set_maintenance(node, begins))
+        self._after_step(rounds=2, worse=not begins)
+
+    # -- time ---------------------------------------------------------------------------------------------------------
+
+    @rule()
+    def seconds_pass(self) -> None:
+        self._rounds(ERROR_DELAY)
+        invariants.every_error_is_alerted(self.truth, self.clock.now, self.cluster.inbox)
+
+    @rule(long=st.booleans())
+    def minutes_pass(self, long: bool) -> None:
+        """Wait for all documented delays, with `long` also until no path is flapping any more, and check everything."""
+        if long:
+            self._rounds((1, 1, FLAP_SECONDS, 1))
+        begun = self.clock.now
+        self.seconds_pass()
+        self._rounds(WARNING_DELAY)
+        invariants.every_worsening_is_alerted(self.truth, self.clock.now, self.cluster.inbox)
+        self._rounds(RECOVERY_DELAY)
+        if any(begun - 5 < at + FLAP_SECONDS <= self.clock.now + 5 for at in self._step_times):
+            self.minutes_pass(long=False)  # flapping or learning may have ended meanwhile, which starts the delays again
+            return
+        truth, now = self.truth, self.clock.now
+        everybody = {name: self._run(ask(agent)) for name, agent in self.cluster.agents.items()}
+        invariants.all_interfaces_agree(truth, everybody)
+        for name, answers in everybody.items():
+            invariants.no_interface_is_better_than_the_truth(truth, now, name, answers)
+            invariants.there_is_no_false_alarm(truth, now, answers)
+            invariants.the_last_alert_describes_the_present(truth, self.cluster.inbox, answers, exactly=long)
+
+    # -- what the steps share -----------------------------------------------------------------------------------------
+
+    def _run(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        with self.clock.installed():
+            return self._loop.run_until_complete(coroutine)
+
+    def _admin(self) -> Agent:
+        return self.cluster.agents[min(self.cluster.agents)]
+
+    def _stop(self, node: str) -> None:
+        if node not in self.truth.stopped:
+            self.truth.stopped.add(node)
+            self._run(self.cluster.stop(node))
+
+    def _set_paths(self, nodes: Iterable[str], wwid: str, paths: Iterable[int], state: PathState) -> None:
+        for node in nodes:
+            for path in paths:
+                self.truth.luns[node, wwid].set_path(path, state, self.clock.now + 1)
+            self.cluster.hosts[node].update()
+        self._after_step(worse=state is not PathState.UP)
+
+    def _after_step(self, *, rounds: int = 1, worse: bool = True) -> None:
+        """Anything worse must show after one poll. Gossip needs further rounds to notice a stopped agent or to deliver an edit."""
+        self._step_times.append(self.clock.now)
+        if worse:
+            self._worsened_at = self.clock.now
+        self._rounds([1] * rounds)
+        name = sorted(self.cluster.agents)[len(self._step_times) % len(self.cluster.agents)]
+        invariants.no_interface_is_better_than_the_truth(self.truth, self.clock.now, name, self._run(ask(self.cluster.agents[name])))
+
+    def _rounds(self, pauses: Iterable[float]) -> None:
+        inbox = self.cluster.inbox
+        for seconds in pauses:
+            count = len(inbox)
+            self._run(self.cluster.round(seconds))
+            for (node, _), lun in self.truth.luns.items():
+                if node not in self.truth.stopped:
+                    lun.observe()
+            for index in range(count, len(inbox)):
+                only_recovery = self._worsened_at + 40 < self._alerted_at
+                invariants.a_new_alert_is_true(self.truth, self.clock.now, inbox[index], inbox[:index], only_recovery=only_recovery)
+                self._alerted_at = self.clock.now

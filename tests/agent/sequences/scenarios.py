@@ -1,0 +1,106 @@
+"""Fixed sequences, most of which once broke an invariant. They always run, so that finding a bug again does not depend on chance."""
+
+from collections.abc import Callable
+from typing import Any
+
+from tests.agent.sequences.machine import Sequences
+from tests.agent.sequences.truth import FIRST_SIZE_GIB, LUNS, NODES, PATHS, SERIALS
+
+LUN = LUNS[0]
+Scenario = Callable[[Sequences], None]
+
+
+def play(scribe: Any, scenario: Scenario) -> None:
+    """Run the steps of a scenario on a new cluster, and then check all invariants."""
+    steps = Sequences(scribe)
+    try:
+        scenario(steps)
+    finally:
+        steps.teardown()
+
+
+def flapping_then_up(steps: Sequences) -> None:
+    steps.a_path_bounces("n2", LUN, times=3)
+
+
+def flapping_then_last_path(steps: Sequences) -> None:
+    steps.a_path_bounces("n2", LUN, times=3)
+    steps.minutes_pass(long=False)
+    steps.paths_fail(["n2"], LUN, (0, 1, 2))
+
+
+def warning_then_outage(steps: Sequences) -> None:
+    steps.paths_fail(["n2"], LUN, [0])
+    steps.seconds_pass()
+    steps.paths_fail(["n2"], LUN, PATHS)
+    steps.seconds_pass()
+
+
+def outage_then_recovery_node_by_node(steps: Sequences) -> None:
+    steps.paths_fail(NODES, LUN, PATHS)
+    steps.minutes_pass(long=False)
+    for node in NODES:
+        steps.paths_return([node], LUN, PATHS)
+
+
+def failure_then_maintenance(steps: Sequences) -> None:
+    steps.paths_vanish(["n2"], LUN, [0])
+    steps.minutes_pass(long=False)
+    steps.maintenance_begins_or_ends("n2")
+
+
+def shrunk_then_agent_stops(steps: Sequences) -> None:
+    steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
+    steps.agent_stops("n2")
+
+
+def shrunk_then_reboot(steps: Sequences) -> None:
+    steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
+    steps.agent_restarts("n2", reboot=True)
+
+
+def shrunk_then_accepted_then_shrunk_again(steps: Sequences) -> None:
+    for size in (FIRST_SIZE_GIB // 2, FIRST_SIZE_GIB):
+        steps.size_changes(NODES, LUN, size)
+        if size < FIRST_SIZE_GIB:
+            steps.size_is_accepted(LUN)
+        steps.map_is_resized(NODES, LUN)
+        steps.minutes_pass(long=False)
+    steps.size_changes(NODES, LUN, FIRST_SIZE_GIB // 2)
+    steps.map_is_resized(NODES, LUN)
+
+
+def disk_confirmed_then_another_serial_number(steps: Sequences) -> None:
+    steps.serial_number_changes("n2", LUN, SERIALS[1])
+    steps.disk_is_confirmed(LUN)
+    steps.minutes_pass(long=False)
+    steps.serial_number_changes("n3", LUN, SERIALS[2])
+
+
+def another_disk_then_its_paths_vanish(steps: Sequences) -> None:
+    steps.serial_number_changes("n2", LUN, SERIALS[1])
+    steps.paths_vanish(["n2"], LUN, PATHS)
+    steps.agent_restarts("n2", reboot=True)
+
+
+def stopped_agent_runs_for_a_moment(steps: Sequences) -> None:
+    steps.agent_stops("n2")
+    steps.paths_vanish(["n2"], LUN, [0])
+    steps.minutes_pass(long=False)
+    steps.agent_restarts("n2", reboot=False)
+    steps.agent_stops("n2")
+
+
+SCENARIOS: list[Scenario] = [
+    flapping_then_up,
+    flapping_then_last_path,
+    warning_then_outage,
+    outage_then_recovery_node_by_node,
+    failure_then_maintenance,
+    shrunk_then_agent_stops,
+    shrunk_then_reboot,
+    shrunk_then_accepted_then_shrunk_again,
+    disk_confirmed_then_another_serial_number,
+    another_disk_then_its_paths_vanish,
+    stopped_agent_runs_for_a_moment,
+]

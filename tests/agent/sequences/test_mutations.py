@@ -1,0 +1,88 @@
+"""Fixed bugs, put back by a patch: the sequence test must notice each by the invariant that it breaks."""
+
+from collections.abc import Callable
+from typing import Any
+
+import msgspec
+import pytest
+
+import agent.alerts.pending
+import agent.judgement.maps
+import apply.health.holddown
+import apply.health.maps.derive
+from agent.alerts.schedule import Schedule
+from agent.alerts.troubles import Watch
+from store.codes.entry import Severity
+from store.codes.maps import FLAPPING
+from tests.agent.sequences import scenarios
+
+Patch = pytest.MonkeyPatch
+
+
+def flapping_hides_warnings(patch: Patch) -> None:
+    """Alerts drop the other warnings of a flapping LUN."""
+    look = Watch.look
+
+    def mutant(watch: Watch, found: Any, *rest: Any, **options: Any) -> Any:
+        flapping = {each.place for each in found if each.finding.code == FLAPPING}
+        kept = [
+            each for each in found if each.place not in flapping or each.finding.code == FLAPPING or each.finding.severity is Severity.ERROR
+        ]
+        return look(watch, kept, *rest, **options)
+
+    patch.setattr(Watch, "look", mutant)
+
+
+def flapping_reads_healthy(patch: Patch) -> None:
+    """A flapping LUN is healthy while its paths are up."""
+    with_history = apply.health.holddown.with_history
+
+    def mutant(cell: Any, history: Any) -> Any:
+        return msgspec.structs.replace(with_history(cell, history), state=cell.state)
+
+    patch.setattr(apply.health.holddown, "with_history", mutant)
+    patch.setattr(agent.judgement.maps, "_is_up_but_flapping", lambda _: False)
+
+
+def errors_wait_for_the_gathering_time(patch: Patch) -> None:
+    patch.setattr(agent.alerts.pending, "has_new_error", lambda *_: False)
+
+
+def every_change_is_sent_immediately(patch: Patch) -> None:
+    """Alerts do not wait for a recovery to finish."""
+    patch.setattr(Schedule, "_is_time", lambda schedule, *_: schedule.waiting or schedule._pending.unconfirmed)
+
+
+def maintenance_resolves_problems(patch: Patch) -> None:
+    look = Watch.look
+    patch.setattr(Watch, "look", lambda *arguments, healthy, maintenance: look(*arguments, healthy=healthy))
+
+
+def risk_ends_with_the_agent(patch: Patch) -> None:
+    """The last report of an unreachable node does not count."""
+    disk_reports = agent.judgement.maps.disk_reports
+    patch.setattr(agent.judgement.maps, "disk_reports", lambda shown: {n: each for n, each in disk_reports(shown).items() if each.current})
+
+
+def size_is_not_remembered(patch: Patch) -> None:
+    patch.setattr(apply.health.maps.derive, "update_record", lambda record, *_: record)
+
+
+MUTATIONS = [
+    (flapping_hides_warnings, scenarios.flapping_then_last_path, "better than the truth: the last alert"),
+    (flapping_reads_healthy, scenarios.flapping_then_up, "better than the truth"),
+    (errors_wait_for_the_gathering_time, scenarios.warning_then_outage, "better than the truth: the last alert"),
+    (every_change_is_sent_immediately, scenarios.outage_then_recovery_node_by_node, "a recovery sent an outage"),
+    (maintenance_resolves_problems, scenarios.failure_then_maintenance, "was reported as resolved"),
+    (risk_ends_with_the_agent, scenarios.shrunk_then_agent_stops, "better than the truth"),
+    (size_is_not_remembered, scenarios.shrunk_then_reboot, "better than the truth"),
+]
+
+
+@pytest.mark.parametrize(("mutate", "scenario", "broken"), MUTATIONS, ids=[each[0].__name__ for each in MUTATIONS])
+def test_the_bug_is_found(
+    scribe: Any, monkeypatch: Patch, mutate: Callable[[Patch], None], scenario: scenarios.Scenario, broken: str
+) -> None:
+    mutate(monkeypatch)
+    with pytest.raises(AssertionError, match=broken):
+        scenarios.play(scribe, scenario)

@@ -1,0 +1,42 @@
+"""Random sequences of faults, recoveries and admin actions: no interface is better than the truth, all agree, and alerts keep up."""
+
+from functools import partial
+from typing import Any
+
+import pytest
+from hypothesis import settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from agent.reports.judged import judgement
+from tests.agent.sequences.machine import Sequences
+from tests.agent.sequences.scenarios import LUN, SCENARIOS, Scenario, play
+from tests.agent.sequences.truth import NODES
+
+
+@pytest.mark.slow
+def test_random_sequences(scribe: Any) -> None:
+    examples = min(settings().max_examples, 100)  # each takes half a second
+    run_state_machine_as_test(partial(Sequences, scribe), settings=settings(max_examples=examples, stateful_step_count=12))
+
+
+@pytest.mark.parametrize("scenario", SCENARIOS)
+def test_known_sequences(scribe: Any, scenario: Scenario) -> None:
+    play(scribe, scenario)
+
+
+def test_alert_failed_ends_on_all_nodes_when_the_destination_works_again(scribe: Any) -> None:
+    def scenario(steps: Sequences) -> None:
+        def failing_nodes() -> list[str]:
+            with steps.clock.installed():
+                findings = judgement(steps.cluster.agents["n1"]).findings
+            return [node for each in findings if each.code == "alert-failed" for node in each.nodes]
+
+        steps.cluster.inbox_is_down = True
+        steps.paths_fail(["n2"], LUN, [0])
+        steps.seconds_pass()
+        assert failing_nodes() == list(NODES)
+        steps.cluster.inbox_is_down = False
+        steps.minutes_pass(long=False)
+        assert failing_nodes() == [] and len(steps.cluster.inbox) == 1
+
+    play(scribe, scenario)
