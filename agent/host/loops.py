@@ -36,6 +36,7 @@ from apply.files.initramfs import Initramfs
 from apply.files.other_owners import other_owners
 from apply.files.places import HostPaths
 from apply.files.render import FRIENDLY, keeping_overrides, render, render_diff
+from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX
 from apply.health.expected import Baseline
 from apply.health.outcome import ApplyError
 from apply.host.programs import HostPrograms
@@ -172,7 +173,8 @@ class Host:
         if not change.keys and not change.settled:
             return
         self.portals.news(change)
-        if any(key.startswith((f"ack/{self._state.name}/", MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
+        acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
+        if any(key.startswith((*acceptances, MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
             self._poll_soon.ask()
         if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX)) for key in change.keys):
             self._storages_soon.ask()

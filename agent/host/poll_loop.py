@@ -258,6 +258,7 @@ class PollLoop:
             peer_sizes=self._peer_sizes.look(self._engine.exchange.streams, self._peers(), config.expected),
             peer_priorities=self._peer_sizes.priorities,
             learning=self._learning(config),
+            flap_failures=self._state.settings.flap_failures,
             disk_acceptances=read_disk_acceptances(config.acks),
         )
 

@@ -236,6 +236,14 @@ class MultipathSettings:
             "The networks in which this node logs in at any iSCSI portal that a storage names, also one that no admin allowed.",
         ),
     )
+    flap_failures: int = field(
+        default=3,
+        metadata=_about(
+            Whole(2, 100),
+            "How many failures of one path within ten minutes make it flapping, which degrades its LUN on this node.",
+            "With 2, restarting a switch and then a controller already counts as flapping.",
+        ),
+    )
     poll_interval_ms: int = field(
         default=10_000,
         metadata=_about(

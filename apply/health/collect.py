@@ -26,6 +26,7 @@ from apply.health.nvme import NvmeKey, Subsystem, nvme_baselines, observe_nvme
 from apply.health.nvme_learning import learn_nvme
 from apply.health.nvme_namespaces import ACCEPTANCE_PREFIX
 from apply.health.outcome import ApplyOutcome, ages, apply_cell
+from apply.health.path_history import FLAP_FAILURES
 from apply.health.questions import Answers, Questions
 from apply.health.visible import MOST, PER_CELL, more_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
@@ -76,6 +77,7 @@ class Context(Struct, frozen=True):
     peer_sizes: Mapping[str, tuple[int, ...]] = {}
     peer_priorities: Mapping[str, int] = {}
     learning: bool = True
+    flap_failures: int = FLAP_FAILURES
     disk_acceptances: Mapping[str, DiskAcceptance] = {}
 
 
@@ -173,6 +175,7 @@ class HealthCollector:
             allowed_since=context.allowed_since,
             peer_sizes=context.peer_sizes,
             peer_priorities=context.peer_priorities,
+            flap_failures=context.flap_failures,
             disk_acceptances=context.disk_acceptances,
             learning=context.learning and told.fresh,
             doing=self.facts.doing,
@@ -239,7 +242,9 @@ class HealthCollector:
             await self._remember(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
         self._nvme_memory = observed.memory
-        self._nvme_shown = {cell.id: hold(self._nvme_shown.get(cell.id), cell, view.now) for cell in observed.cells}
+        self._nvme_shown = {
+            cell.id: hold(self._nvme_shown.get(cell.id), cell, view.now, flap_failures=view.flap_failures) for cell in observed.cells
+        }
         return [as_shown(cell, self._nvme_shown[cell.id], view.wall) for cell in observed.cells]
 
     async def lost(self) -> bool:

@@ -10,7 +10,7 @@ from typing import Any
 from msgspec import Struct
 from msgspec.structs import replace
 
-from apply.health.path_history import DEFAULT_RECOVERY_SECONDS, PathHistory, record_poll
+from apply.health.path_history import DEFAULT_RECOVERY_SECONDS, FLAP_FAILURES, PathHistory, record_poll
 from store.codes.entry import Code
 from store.codes.maps import FLAPPING, PATH_MARGINAL, RECOVERING
 from store.health.cells import Cell
@@ -55,13 +55,14 @@ def hold(
     now: float,
     marginal: frozenset[str] = frozenset(),
     recovery_seconds: float = DEFAULT_RECOVERY_SECONDS,
+    flap_failures: int = FLAP_FAILURES,
 ) -> Shown:
     """Return what to show after a poll that produced `cell`, and record the state of its paths. See `record_poll` for the arguments."""
     shown = show(before, cell.state, cell.reasons)
     if cell.state in _UNOBSERVED:
         return shown
     classes = {path["id"]: path["class"] for path in cell.detail.get("path_list", ())}
-    history = record_poll(shown.history, classes, now, marginal, recovery_seconds)
+    history = record_poll(shown.history, classes, now, marginal, recovery_seconds, flap_failures)
     return shown if history is shown.history else replace(shown, history=history)
 
 

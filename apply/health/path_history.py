@@ -13,7 +13,7 @@ from apply.health.classify import USABLE, PathClass
 
 FLAP_SECONDS = 600.0
 FLAP_FAILURES = 3
-"""A path that fails this often within `FLAP_SECONDS` is flapping. Two failures are normal: its switch and its controller each restart."""
+"""By default a path that fails this often within `FLAP_SECONDS` is flapping. Two failures are normal: a switch and a controller restart."""
 DEFAULT_RECOVERY_SECONDS = 600.0
 """The recovery time of a marginal path if the cluster's configuration specifies none."""
 _RECOVERY_KEYWORDS = ("marginal_path_err_recheck_gap_time", "san_path_err_recovery_time")
@@ -46,10 +46,12 @@ def record_poll(
     now: float,
     marginal: frozenset[str] = _NONE,
     recovery_seconds: float = DEFAULT_RECOVERY_SECONDS,
+    flap_failures: int = FLAP_FAILURES,
 ) -> PathHistory:
     """Return the history after a poll that found paths of these `classes`; the same object if nothing has changed.
 
-    A path fails when it stops being usable or disappears. It stops flapping after `FLAP_SECONDS` without a failure.
+    A path fails when it stops being usable or disappears. It is flapping from `flap_failures` failures within `FLAP_SECONDS` on, until
+    it has not failed for that long.
 
     `marginal` are the paths that multipathd flags now. Every `reconfigure` clears that flag, which cannot be distinguished from a real
     recovery, so the path stays reported for `recovery_seconds`.
@@ -60,8 +62,8 @@ def record_poll(
     failures = {path: recent for path, times in history.failures.items() if (recent := _recent(times, now))}
     flapping_until = _unexpired(history.flapping_until, now)
     for path in history.usable - usable:
-        failures[path] = (*failures.get(path, ()), now)[-FLAP_FAILURES:]
-        if len(failures[path]) == FLAP_FAILURES or path in flapping_until:
+        failures[path] = (*failures.get(path, ()), now)[-flap_failures:]
+        if len(failures[path]) == flap_failures or path in flapping_until:
             flapping_until[path] = now + FLAP_SECONDS
     marginal_until = {path: until for path, until in _unexpired(history.marginal_until, now).items() if path not in marginal}
     marginal_until |= dict.fromkeys(history.marginal - marginal, now + recovery_seconds)

@@ -20,7 +20,7 @@ def measure(quick: bool) -> list[Row]:
     chance = random.Random(1)
     detection, spreading = [], []
     with scratch() as directory:
-        cluster = Cluster(directory, NODES, settings={"multipath": {"poll_interval_ms": POLL_MS}})
+        cluster = Cluster(directory, NODES, settings={"multipath": {"poll_interval_ms": POLL_MS, "flap_failures": 100}})
         for node in cluster.nodes:
             write_luns(node)
         with running(cluster):

@@ -36,7 +36,7 @@ def measure(quick: bool) -> list[Row]:
 def _measure(nodes: list[Node], rounds: int) -> list[Row]:
     each(nodes, lambda node: node.san.up(1))
     both_paths = ("--set", "path-selector=round-robin 0")  # I/O goes over each in turn: both are optimized, so they share a group
-    begin(nodes, ("lun", "add", LUN, "--alias", "measured", *both_paths), poll_interval_ms=NEVER_MS)
+    begin(nodes, ("lun", "add", LUN, "--alias", "measured", *both_paths), poll_interval_ms=NEVER_MS, flap_failures=100)
     wait_cells(nodes, LUN, "healthy", {node.name: "healthy" for node in nodes})
     watches = {node.name: Stopwatch(nodes, node, LUN) for node in nodes}
 

@@ -219,8 +219,8 @@ RECOVERING = MAPS.code(
 FLAPPING = MAPS.code(
     "flapping",
     WARNING,
-    "a path is flapping: it has failed at least three times within ten minutes",
-    "ein Pfad ist instabil: er ist innerhalb von zehn Minuten mindestens dreimal ausgefallen",
+    "a path is flapping: it has failed repeatedly within ten minutes",
+    "ein Pfad ist instabil: er ist innerhalb von zehn Minuten mehrmals ausgefallen",
     "Check the cable, the optics and the ports of this path. The warning ends after ten minutes without a failure",
 )
 

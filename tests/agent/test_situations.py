@@ -102,7 +102,7 @@ class Teller:
 @pytest.fixture(scope="module")
 def world(tmp_path_factory: pytest.TempPathFactory, live_node: Any, settings_in: Any) -> Iterator[World]:
     directory = tmp_path_factory.mktemp("situations")
-    cluster = Cluster(directory, 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0}})
+    cluster = Cluster(directory, 2, settings={"multipath": {"poll_interval_ms": 200, "debounce_ms": 0, "flap_failures": 100}})
     made = World(cluster.nodes, [])
     made.see(1)
     made.see(2)
@@ -323,8 +323,8 @@ OTHERS = {
 # -- what is said -----------------------------------------------------------------------------------------------------
 
 
-NOT_OF_THE_CASE = {"flapping", "module-missing", "disabled-cmdline", "waiting-io"}
-"""One situation after the other is just that; why no multipathd can run is told of the machine that runs this test; and where I/O waits,
+NOT_OF_THE_CASE = {"module-missing", "disabled-cmdline", "waiting-io"}
+"""Why no multipathd can run is told of the machine that runs this test; and where I/O waits,
 an apply may wait too.
 """
 

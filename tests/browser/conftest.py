@@ -118,7 +118,7 @@ def config_text(node: Node) -> str:
 @pytest.fixture(scope="session")
 def sample(browser: Browser, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sample]:
     """Three nodes with the sample configuration, for all tests."""
-    made = Cluster(tmp_path_factory.mktemp("c"), 3, web=True)
+    made = Cluster(tmp_path_factory.mktemp("c"), 3, web=True, settings={"multipath": {"flap_failures": 100}})  # tests fail the same paths
     write_sample_luns(made)
     with running(made):
         load_sample(made)

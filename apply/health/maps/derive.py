@@ -227,7 +227,7 @@ def _busy_since(view: HostView, before: float | None) -> float | None:
 
 def _held(view: HostView, before: Shown | None, cell: Cell, marginal: frozenset[str] = frozenset()) -> Shown:
     lun = view.model.luns.get(cell.id)
-    shown = hold(before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults))
+    shown = hold(before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults), view.flap_failures)
     if cell.state == "unknown" or (shown is before and shown.seen is cell.detail):
         return shown
     last = with_history(replace(cell, state=shown.state, reasons=shown.reasons), shown.history)

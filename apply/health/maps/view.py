@@ -10,6 +10,7 @@ from apply.config.model import Lun, Model
 from apply.health.expected import Baseline, DiskRecord
 from apply.health.maps.risks import NOTHING_ACCEPTED, DiskAcceptance
 from apply.health.outcome import ApplyOutcome
+from apply.health.path_history import FLAP_FAILURES
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.topology import Seen, Topology
 from store.codes.entry import MaybeCode
@@ -47,6 +48,7 @@ class HostView(Struct, frozen=True):
     peer_sizes: Mapping[str, tuple[int, ...]] = {}
     peer_priorities: Mapping[str, int] = {}
     disk_acceptances: Mapping[str, DiskAcceptance] = {}
+    flap_failures: int = FLAP_FAILURES
     learning: bool = True
     sessions: frozenset[tuple[str, str]] = frozenset()
     doing: str = ""

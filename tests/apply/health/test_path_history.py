@@ -40,6 +40,11 @@ def test_a_path_that_flaps_next_to_a_dead_one_is_found() -> None:
     assert cells(*[failing("sda"), failing("sda", "sdb")] * 3)[-1].detail["flapping_paths"] == [SDB]
 
 
+def test_the_number_of_failures_can_be_set() -> None:
+    twice = [UP, failing("sdb")] * 2
+    assert ["flapping" in cells(*twice, flap_failures=failures)[-1].reasons for failures in (2, 3)] == [True, False]
+
+
 def test_a_map_that_disappears_repeatedly_is_flapping() -> None:
     assert cells(UP, *[[], UP, UP] * 3)[-1].reasons == ("flapping",)
 
