@@ -10,12 +10,14 @@
     python -m scripts.golden health [DIRECTORY]
     python -m scripts.golden namespaces [DIRECTORY]
     python -m scripts.golden reconfigure [DIRECTORY]
+    python -m scripts.golden disks [DIRECTORY]
 
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
 feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert, the eighth of another node's health.
 `namespaces` makes the record of the NVMe namespaces that a node expects, and `reconfigure` the record of the last `reconfigure`.
+`disks` makes the record of a LUN's disk and the values of its acceptances.
 """
 
 import asyncio
@@ -29,6 +31,7 @@ from scripts.golden.alerts import alert_files
 from scripts.golden.backups import backup_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
+from scripts.golden.disks import disk_files
 from scripts.golden.frames import frame_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.namespaces import namespace_files
@@ -102,6 +105,8 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {CELLS: cell_files})
         case ["alerts"] | ["alerts", _]:
             files(directory, {"alerts-1": alert_files})
+        case ["disks"] | ["disks", _]:
+            files(directory, {"disks-1": disk_files})
         case ["health"] | ["health", _]:
             files(directory, {"health-1": health_row_files})
         case ["namespaces"] | ["namespaces", _]:
@@ -116,7 +121,8 @@ def main(arguments: Sequence[str]) -> None:
             files(directory, {"backups-1": backup_files})
         case _:
             sys.exit(
-                "usage: python -m scripts.golden database|frames|cells|notes|trust|backups|alerts|health|namespaces|reconfigure [DIRECTORY]"
+                "usage: python -m scripts.golden "
+                "database|frames|cells|notes|trust|backups|alerts|health|namespaces|reconfigure|disks [DIRECTORY]"
             )
     sum_up(directory)
 
