@@ -2,7 +2,8 @@
 
 import { t, tOr } from "../strings.js";
 
-const PREFIXES = ["wwid/", "storage/", "member/", "ack/maintenance/", "ack/"];
+const PREFIXES = ["wwid/", "storage/", "member/", "ack/maintenance/", "ack/_disk/", "ack/_size/", "ack/"];
+const OF_A_LUN = ["wwid/", "ack/_disk/", "ack/_size/"];
 const KEYS_SAID = 3;
 
 /** Whether a key is part of what hosts apply. */
@@ -16,7 +17,7 @@ export function keyName(key, names) {
   const prefix = PREFIXES.find((each) => key.startsWith(each));
   if (prefix === undefined) return tOr(`history.key.${key}`, key);
   const id = key.slice(prefix.length);
-  return t(`history.key.${prefix}`, { id: prefix === "wwid/" ? names.of(id) : prefix === "ack/" ? pathsOf(id, names) : id });
+  return t(`history.key.${prefix}`, { id: OF_A_LUN.includes(prefix) ? names.of(id) : prefix === "ack/" ? pathsOf(id, names) : id });
 }
 
 /** The same of an edit's change: a LUN that it removed, or that has no name now, is called as it was then. */

@@ -210,6 +210,8 @@ export default {
   "history.key.storage/": "Storage {id}",
   "history.key.member/": "Mitglied {id}",
   "history.key.ack/maintenance/": "Wartung von {id}",
+  "history.key.ack/_disk/": "Bestätigung, dass {id} eine Platte ist",
+  "history.key.ack/_size/": "Akzeptierte Größe von {id}",
   "history.key.ack/": "Akzeptiert: {id}",
   "history.key.cluster/identity": "Der Cluster",
   "history.action.added": "hinzugefügt",

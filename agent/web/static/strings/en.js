@@ -210,6 +210,8 @@ export default {
   "history.key.storage/": "Storage {id}",
   "history.key.member/": "Member {id}",
   "history.key.ack/maintenance/": "Maintenance of {id}",
+  "history.key.ack/_disk/": "Confirmation that {id} is one disk",
+  "history.key.ack/_size/": "Accepted size of {id}",
   "history.key.ack/": "Accepted: {id}",
   "history.key.cluster/identity": "The cluster",
   "history.action.added": "added",
