@@ -96,7 +96,8 @@ SIZES_DIFFER = MAPS.code(
     WARNING,
     "other nodes see more of it: it grew, and this node was not rescanned",
     "andere Knoten sehen mehr davon: sie ist gewachsen, und dieser Knoten wurde nicht neu eingelesen",
-    "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`",
+    "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`. "
+    "If the rescan finds no larger size, the LUN may have shrunk: rescan it on the other nodes too",
 )
 SINGLE_PATH = MAPS.code(
     "single-path",

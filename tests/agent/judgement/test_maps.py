@@ -58,7 +58,10 @@ def test_a_lun_that_grew_is_degraded_where_that_was_not_seen(judged: Any) -> Non
     assert row.state is RollUp.DEGRADED and states(row) == {"n1": "healthy", "n2": "degraded", "n3": "healthy"}
     [found] = row.findings
     assert found.message == "nodes see different sizes: n2 sees 128 MiB, n1, n3 192 MiB"
-    assert found.instructions() == "Rescan all paths of the LUN on n2, then run `multipathd resize map pool`"
+    assert found.instructions() == (
+        "Rescan all paths of the LUN on n2, then run `multipathd resize map pool`. "
+        "If the rescan finds no larger size, the LUN may have shrunk: rescan it on the other nodes too"
+    )
 
 
 def test_a_node_that_says_itself_what_to_do_is_told_nothing_else(judged: Any) -> None:
