@@ -324,9 +324,7 @@ OTHERS = {
 
 
 NOT_OF_THE_CASE = {"module-missing", "disabled-cmdline", "waiting-io"}
-"""Why no multipathd can run is told of the machine that runs this test; and where I/O waits,
-an apply may wait too.
-"""
+"""Codes to ignore: the first two describe the machine that runs this test, and an apply may wait while I/O is queued."""
 
 
 def row_of(node: Node, kind: str, name: str, flags: str = "") -> dict[str, Any]:
