@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager
 import pytest
 
 from scripts.cluster.nodes import wait_for
+from scripts.hostlab.image import RELEASES
 from scripts.hostlab.node import CONF_DIR, Node, begin, wait_in_sync
 from scripts.hostlab.san import lun
 
@@ -43,7 +44,7 @@ def state(node: Node, name: str) -> str:
     return str(node.lun(lun(LUNS[name]))["state"])
 
 
-@pytest.mark.parametrize("release", ["trixie", "bookworm"])
+@pytest.mark.parametrize("release", [RELEASES[0], pytest.param(RELEASES[1], marks=pytest.mark.nightly)])
 def test_an_unrelated_edit_harms_no_map(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:
     with guests("n1") as nodes:
         (n1,) = nodes
