@@ -91,6 +91,12 @@ def stopped_agent_runs_for_a_moment(steps: Sequences) -> None:
     steps.agent_stops("n2")
 
 
+def size_accepted_before_all_nodes_rescan(steps: Sequences) -> None:
+    steps.size_changes(["n2"], LUN, FIRST_SIZE_GIB // 2)
+    steps.size_is_accepted(LUN)
+    steps.map_is_resized(["n2"], LUN)
+
+
 SCENARIOS: list[Scenario] = [
     flapping_then_up,
     flapping_then_last_path,
@@ -103,4 +109,5 @@ SCENARIOS: list[Scenario] = [
     disk_confirmed_then_another_serial_number,
     another_disk_then_its_paths_vanish,
     stopped_agent_runs_for_a_moment,
+    size_accepted_before_all_nodes_rescan,
 ]

@@ -146,6 +146,8 @@ class Truth:
         lun, everywhere = self.luns[node, wwid], [self.luns[name, wwid] for name in NODES]
         if not lun.usable or self.two_disks(wwid) or any(each.seen_at_risk for each in everywhere):
             return Level.CRITICAL
+        if lun.accepted_size and lun.accepted_size < lun.known_size:  # the node has not rescanned a LUN that is known to have shrunk
+            return Level.CRITICAL
         may_flap = any(len(times) >= FLAP_FAILURES and now - times[-1] < FLAP_SECONDS + 60 for times in lun.failures.values())
         sizes = {size for each in everywhere for size in (each.size, each.map_size)}
         return Level.WARNING if lun.usable < len(PATHS) or may_flap or len(sizes) > 1 or wwid in self.paths_accepted else Level.OK
