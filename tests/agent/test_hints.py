@@ -37,6 +37,12 @@ DETAILS = {
 }
 NEEDS_LVM = {"create-vg", "deactivate"}
 """These need real LVM, which the guest tests have. Here they are only parsed."""
+REAL_FAULTS = {
+    "merged-luns": LUN_FILE.replace('"LAB"', '"OTHER"').replace('"DISK"', '"OTHER"'),
+    "product-differs": LUN_FILE.replace('"DISK"', '"OTHER"'),
+    "lun-shrunk": LUN_FILE.replace("67108864", "33554432"),
+}
+"""The LUN file of n2 for the problems whose commands are refused for a LUN that does not have the problem."""
 
 
 def run(node, *words):
@@ -66,6 +72,23 @@ def nodes(tmp_path_factory):
         yield {node.name: node for node in cluster.nodes}
 
 
+@pytest.fixture
+def real_fault(nodes, code):
+    """Give the LUN the problem for the duration of the test, if its commands require that."""
+    if code not in REAL_FAULTS:
+        yield
+        return
+
+    def is_reported():
+        return code in [found["code"] for found in nodes["n1"].get(f"/v1/luns/{WWID}")["findings"]]
+
+    nodes["n2"].luns.write_text(REAL_FAULTS[code])
+    wait_for("the problem is reported", is_reported)
+    yield
+    nodes["n2"].luns.write_text(LUN_FILE)
+    wait_for("the problem is over", lambda: not is_reported())
+
+
 def hint_for(kind, name, code):
     """Return the hint that users see when n2 reports this code."""
     field = {"flags": [code]} if not matters(code) else {}
@@ -75,6 +98,7 @@ def hint_for(kind, name, code):
 
 
 @pytest.mark.parametrize(("kind", "name", "code"), CASES, ids=[f"{kind}-{code}" for kind, _, code in CASES])
+@pytest.mark.usefixtures("real_fault")
 def test_the_commands_of_a_hint_work_as_pasted(nodes, kind, name, code):
     hint = hint_for(kind, name, code)
     for program, *words in commands_in(hint):

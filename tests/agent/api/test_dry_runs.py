@@ -49,6 +49,8 @@ class Case(NamedTuple):
 
 CASES = [
     Case("POST /v1/luns/{wwid}/accept", f"/v1/luns/{WWID}/accept", {}, None),
+    Case("POST /v1/luns/{wwid}/confirm-disk", f"/v1/luns/{WWID}/confirm-disk", {}, None),
+    Case("POST /v1/luns/{wwid}/accept-size", f"/v1/luns/{WWID}/accept-size", {}, None),
     Case("PUT /v1/members/{name}/maintenance", "/v1/members/n2/maintenance", {"on": True}, None),
     Case("PATCH /v1/config/defaults", "/v1/config/defaults", {"set": {"comment": "x"}}),
     Case("POST /v1/config/wwids", "/v1/config/wwids", {"wwid": NEW}),
@@ -111,7 +113,9 @@ def test_a_dry_run_says_what_the_write_does(
     )
     monkeypatch.setattr(level, "LEVEL", level.LEVEL + 1)  # a new cluster is at the highest
     with live_node(settings) as node:
-        node.observe(map_cell(WWID, "degraded", usable=1))
+        at_risk = map_cell(WWID, "failed", usable=1, reasons=("merged-luns", "lun-shrunk"))
+        at_risk.detail.update(serials=["A", "B"], path_sizes=[2**29])
+        node.observe(at_risk)
         [conflict] = node.get("/v1/conflicts")["conflicts"]
         body = {"dots": [sibling["dot"] for sibling in conflict["siblings"]], "take": 1}
         resolve = "POST /v1/conflicts/{key:path}/resolve"

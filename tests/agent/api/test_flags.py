@@ -14,10 +14,12 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 BODIES: dict[str, Any] = {
     "AllowBody": {"portals": ["127.0.0.1"]},
     "AcceptBody": {},
+    "AcceptSizeBody": {},
     "ActivateBody": {},
     "AdapterBody": {},
     "CarriedBody": {"text": ""},
     "ConfirmBody": {"digest": ""},
+    "ConfirmDiskBody": {},
     "RotateBody": {},
     "CreateGroupBody": {},
     "DocumentBody": {"sections": []},
