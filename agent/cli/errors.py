@@ -95,7 +95,7 @@ def default_hint(error: PathmeshError) -> str:
     if error.code == "stale-digest":
         return "somebody else changed it meanwhile: look with `pathmesh config show`, then repeat the command"
     if error.code == "conflict-open":
-        return "see `pathmesh conflicts`, then settle it with `pathmesh resolve`"
+        return "Run `pathmesh conflicts` to compare the versions, then resolve the conflict"
     if error.code == "forbidden":  # a user who may not write always gets the agent's own hint
         return "do it on a node whose role allows it: `pathmesh member ls` shows the roles"
     if isinstance(error, ApiError) and error.status == 500:

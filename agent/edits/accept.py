@@ -150,16 +150,14 @@ def _paths(node: str, wwid: str, cell: CellView) -> Paths:
 def _nothing(wwid: str, left_out: Mapping[str, str]) -> UsageError:
     gone = [name for name, code in left_out.items() if code == "no-paths"]
     if not gone:
-        return UsageError(f"no node's state of LUN {wwid} is known now", code="cell-unknown", hint="see `pathmesh lun show`")
+        return UsageError(f"no node's state of LUN {wwid} is known now", code="cell-unknown", hint=f"see `pathmesh lun show {wwid}`")
     hint = f"{no_more(wwid)}; to give up its paths on one node alone, name the node"
     return UsageError(f"no node sees a path of LUN {wwid}", code="nothing-usable", hint=hint)
 
 
 def no_more(wwid: str) -> str:
     """What ends the wait for a LUN that does not come back, where accepting paths does not."""
-    return (
-        f"if it is gone for good: `pathmesh lun rm {wwid}`; if it is not for a node: `pathmesh lun set {wwid} nodes=NODE,…` with the others"
-    )
+    return f"If the LUN is gone permanently, run `pathmesh lun rm {wwid}`. If only some nodes need it, list them in its option `nodes`"
 
 
 def _as_shown(wwid: str, now: Mapping[str, Sequence[str]], shown: Mapping[str, Sequence[str]] | None) -> None:

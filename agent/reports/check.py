@@ -97,7 +97,8 @@ def _of_lun(node: Node, part: Evidence, text: str) -> Evidence:
         if name in part.rows[kind]:
             return of_resources(part, {kind: (name,)})
         if name in node.picture.rows(kind):
-            raise UsageError(f"{part.name_of(name)} is no LUN of that node or storage", code="not-found", hint="see `pathmesh lun show`")
+            hint = f"see `pathmesh lun show {name}`"
+            raise UsageError(f"{part.name_of(name)} is no LUN of that node or storage", code="not-found", hint=hint)
     raise names.missing(text)
 
 

@@ -142,7 +142,7 @@ def test_the_page_is_served_on_any_address_of_the_loopback(tmp_path: Path, addre
         ("[multipath]\npoll-interval-ms = 1000", "did you mean 'poll_interval_ms'?"),
         ("[multipth]\nudev = 'off'", "did you mean 'multipath'?"),
         ("[log]\nlevel = 'infos'", "did you mean 'info'?"),
-        ("[api]\nzzzzzz = 1", "`pathmesh settings check` names every fault"),
+        ("[api]\nzzzzzz = 1", "Run `pathmesh settings check` on this host to list every error"),
     ],
 )
 def test_an_unknown_name_is_refused_with_the_nearest(tmp_path: Path, line: str, hint: str) -> None:
