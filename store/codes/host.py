@@ -138,21 +138,21 @@ MAP_AT_RISK = APPLY.code(
     WARNING,
     "the apply is waiting because it would damage a map whose paths differ in size or whose LUN has shrunk",
     "das Anwenden wartet, weil es eine Map beschädigen würde, deren Pfade verschieden groß sind oder deren LUN geschrumpft ist",
-    "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair.",
+    "Run `pathmesh apply` to see the map and the repair. The apply continues automatically after the repair",
 )
 MAP_HARMED = APPLY.code(
     "map-harmed",
     WARNING,
     "an apply removed or shrank a map, or changed its queueing, although the edit did not ask for it",
     "das Anwenden hat eine Map entfernt, verkleinert oder ihr Queueing geändert, obwohl die Änderung das nicht verlangt hat",
-    "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` there.",
+    "Check the map with `multipath -ll`. This warning ends after 15 minutes, or when you run `pathmesh apply --now` there",
 )
 MAP_CHANGED = APPLY.code(
     "map-changed",
     INFO,
     "an apply had a harmless side effect on a map",
     "das Anwenden hatte eine harmlose Nebenwirkung auf eine Map",
-    "No action is required. This note is shown for 15 minutes.",
+    "No action is required. This note is shown for 15 minutes",
 )
 RECONFIGURE_PENDING = APPLY.code(
     "reconfigure-pending",
@@ -173,7 +173,7 @@ APPLY_BEHIND = APPLY.code(
     WARNING,
     "the configuration is not in effect here yet, for a minute or more",
     "die Konfiguration ist hier seit einer Minute oder länger noch nicht in Kraft",
-    "Run `pathmesh apply` to see what the node is waiting for.",
+    "Run `pathmesh apply` to see what the node is waiting for",
 )
 WWID_NOT_VISIBLE = APPLY.code(
     "wwid-not-visible",
@@ -195,7 +195,7 @@ WWID_CREATE_FAILED = APPLY.code(
     "the paths of a LUN are visible, but multipathd made no map of them",
     "die Pfade einer LUN sind sichtbar, aber multipathd hat keine Map daraus gemacht",
     "Run `pathmesh apply --now` to create the map. A path device that is mounted or in a volume group cannot be part of a map; "
-    "`journalctl -u multipathd` shows other causes.",
+    "`journalctl -u multipathd` shows other causes",
 )
 RENDER_UNSUPPORTED_OPTION = APPLY.code(
     "render-unsupported-option",

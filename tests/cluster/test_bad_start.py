@@ -108,7 +108,7 @@ def test_a_file_that_is_no_database(node: Node, told: Any, tree: Any, garbage: b
     with replaced(path, garbage):
         for suffix in ("-wal", "-shm"):
             path.with_name(path.name + suffix).unlink(missing_ok=True)
-        refused(node, told, tree, str(path), "keep the file")
+        refused(node, told, tree, str(path), "Keep the file")
         assert path.read_bytes() == garbage
 
 

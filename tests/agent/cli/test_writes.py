@@ -181,7 +181,7 @@ def test_an_open_conflict_is_status_4(run: Run, two_luns: Any) -> None:
     two_luns.conflicts = [{"key": f"wwid/{LUN_A}", "siblings": []}]
     result = run("lun", "set", LUN_A, "alias=x")
     assert result.exit_code == 4
-    assert "pathmesh resolve" in result.stderr
+    assert "`pathmesh conflicts`" in result.stderr
     assert run("lun", "set", LUN_B, "alias=x").exit_code == 0
 
 

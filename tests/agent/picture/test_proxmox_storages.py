@@ -53,7 +53,7 @@ async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventua
     row = node.picture.rows(STORAGE)[VM]
     [found] = row.findings
     assert (row.state, found.code, found.nodes) == ("partial", "proxmox-missing", ("n1",))
-    assert "vmpool" in found.message and "`pvesm set vmdata --nodes" in found.hint
+    assert "vmpool" in found.message and "`pvesm status --storage vmdata`" in found.hint
     await node.runner.submit({f"wwid/{A}": {"nodes": "n3"}})
     assert node.picture.config.expected[A].source == "explicit"
 

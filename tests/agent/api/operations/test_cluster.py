@@ -102,6 +102,7 @@ STATUS = {
     "config": {"digest": DIGEST, "overrides_digest": DIGEST, "edits": int, "conflicts": int, "problems": [PROBLEM]},
     "findings": [FINDING],
     "counts": {s.value: int for s in RollUp},
+    "subsystems": [dict],
     "luns": [
         {
             "wwid": str,
