@@ -1,5 +1,6 @@
 """Events: what happens comes on top and moves nothing; filters in the address; all that is kept can be searched."""
 
+import re
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs, urlparse
@@ -117,11 +118,11 @@ def test_held_the_list_stays_and_says_how_many_wait(calm: Any, visit: Any) -> No
     before = page.locator(".event").first.get_attribute("data-cursor")
     calm.ask_host(f"fail path {device(0, 1)}")
     try:
-        page.get_by_role("button", name="Go on (1 new)").wait_for()
+        page.get_by_role("button", name="Go on (2 new)").wait_for()  # the path has failed, and the LUN is degraded
         assert page.locator(".event").first.get_attribute("data-cursor") == before
     finally:
         calm.ask_host(f"reinstate path {device(0, 1)}")
-    page.get_by_role("button", name="Go on (2 new)").click()
+    page.get_by_role("button", name=re.compile(r"Go on \([45] new\)")).click()  # the path is back, recovering, and perhaps healthy
     page.locator(".event:has-text('is healthy')").first.wait_for()
     assert int(page.locator(".event").first.get_attribute("data-cursor")) > int(before)
 
