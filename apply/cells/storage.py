@@ -73,7 +73,7 @@ class ProxmoxFound(Detail, frozen=True):
     """One of Proxmox VE's storages that a node should have: its type, and the LUNs that it is on.
 
     `nodes` are the host names that it is for, in lower case; None = it is for all of Proxmox VE's nodes. If the storage is not
-    shared, only the reporting host is listed, because the others have LUNs of their own.
+    shared, at most the reporting host is listed, because the others have LUNs of their own.
     """
 
     type: str = ""

@@ -79,10 +79,10 @@ def is_one(storage: ProxmoxStorage) -> bool:
 def nodes_needing_luns(storage: ProxmoxStorage, names: Collection[str]) -> list[str] | None:
     """Return the lower-case host names that need the LUNs which the host of these `names` found under a storage.
 
-    None means that the storage has no `nodes` line.
+    None means all nodes. The host that found the LUNs always needs them, whether it is listed or not.
     """
     if storage.nodes is None:
-        return None
+        return None if is_one(storage) else []
     nodes = {node.lower() for node in storage.nodes}
     return sorted(nodes if is_one(storage) else nodes.intersection(name.lower() for name in names))
 

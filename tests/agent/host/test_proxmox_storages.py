@@ -9,6 +9,8 @@ import msgspec
 import pytest
 
 from agent.host.proxmox_storages import ProxmoxLoop
+from apply.cells.storage import ProxmoxStorages
+from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build
 from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.group_health import Known
@@ -56,7 +58,7 @@ async def test_a_host_without_any_tells_what_it_told() -> None:
 async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
     rig = Rig(OWN)
     assert rig.state() == "healthy"
-    assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": None}}}
+    assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
     await rig.loop.look()
     rig.host.known = NOWHERE
     assert rig.state() == "missing"
@@ -82,6 +84,15 @@ async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: b
     assert rig.told()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
     rig.loop, rig.host.known, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
     assert rig.state() == ("missing" if shared else None)
+
+
+@pytest.mark.parametrize(("shared", "nodes"), [(True, {"n1", "n2"}), (False, {"n1"})])
+async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_nodes(shared: bool, nodes: set[str]) -> None:
+    cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).told()[PROXMOX_STORAGES]
+    named = cell.read(ProxmoxStorages).storages["proxmox:vm"].nodes
+    users = {A: {Consumer("proxmox:vm", "lvm", ""): ProxmoxNodes(frozenset({"n1"}), None if named is None else frozenset(named))}}
+    model = build({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
+    assert expected_nodes(model, ["n1", "n2"], proxmox=users)[0][A].nodes == nodes
 
 
 @pytest.mark.parametrize(("learned_paths", "state"), [([], "healthy"), (["fc:1:2"], "missing")])
