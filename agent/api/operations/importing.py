@@ -41,7 +41,7 @@ async def post_import(node: Node, request: Request) -> Response:
     config, hosts, models = node.picture.config, node.writer.hosts.at_present(), node.picture.models
     before = config.model
     with _told_as(kind):
-        found = await read_aside(lambda text: read_file(kind, text), text)
+        found = await read_aside(lambda text: read_file(kind, text, len(config.members)), text)
         node.writer.check_digests(Expected(config=digest))
         if isinstance(found, Sections):
             if not found.sections:

@@ -92,7 +92,7 @@ def _sections_of(rows: list[str]) -> Kind | None:
     return Kind.STORAGE_CFG if options - known or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
 
 
-def read_file(kind: Kind, text: str) -> Settle | Sections:
+def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
     """What a file of that kind brings. Raises UsageError for one that cannot be used, with all that is wrong.
 
     The text may have bytes in it that are not UTF-8 (see `store.text.undecided`): only the kind tells where its comments are.
@@ -106,7 +106,7 @@ def read_file(kind: Kind, text: str) -> Settle | Sections:
         case Kind.WWIDS:
             return read_wwids(text)
         case Kind.STORAGE_CFG:
-            return read_proxmox(text)
+            return read_proxmox(text, node_count)
         case Kind.JSON:
             found = read_json(text)
             if not isinstance(found, str):

@@ -18,15 +18,23 @@ from store.document import STORAGE_PREFIX, Document
 from store.errors import UsageError
 
 
-def read_proxmox(text: str) -> Settle:
-    """The volume groups and iSCSI targets of the file as storages; each of its other storages is told with its line."""
+def read_proxmox(text: str, node_count: int = 1) -> Settle:
+    """Return the volume groups and iSCSI targets of the file as storages, and a note with the line for each storage that is skipped.
+
+    `node_count` is the number of nodes that a storage without a `nodes` line is on.
+    """
     file = read_storage_cfg(text)
 
     def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
         work = Imported()
         luns = _luns_below(file.storages)
         for storage in file.storages:
-            _take(work, storage, document, luns)
+            if _is_per_node(storage, node_count):
+                message = f"storage {storage.id} is skipped: it is not shared, so each node has its own volume group {storage.vgname}"
+                hint = "Pathmesh monitors it from each node's storage.cfg. If all nodes use the same group, mark it as shared in Proxmox VE"
+                work.note("import-storage", "", Statement("", None, storage.line), message, hint)
+            else:
+                _take(work, storage, document, luns)
         for skipped in file.skipped:
             work.note("import-storage", "", Statement("", None, skipped.line), skipped.message)
         for line in file.swallowed:
@@ -35,6 +43,15 @@ def read_proxmox(text: str) -> Settle:
         return settle(work, document, hosts, models)
 
     return taken
+
+
+def _is_per_node(storage: ProxmoxStorage, node_count: int) -> bool:
+    """Return whether several nodes each have their own volume group under this storage.
+
+    Such a storage cannot be imported, because the LUNs of a configured `lvm` storage are expected on all of its nodes.
+    """
+    nodes = len(storage.nodes) if storage.nodes else node_count
+    return storage.type == "lvm" and not storage.shared and not _wwid_of(storage.base) and nodes > 1
 
 
 def _take(work: Imported, storage: ProxmoxStorage, document: Document, luns: Mapping[str, set[str]]) -> None:

@@ -222,3 +222,23 @@ def test_no_text_is_more_than_refused(text: str) -> None:
             return
         if not isinstance(found, Sections):
             found(DOCUMENT, NOBODY, build)
+
+
+@pytest.mark.parametrize(
+    ("lines", "node_count", "taken"),
+    [
+        ("", 2, False),
+        ("\tnodes n1,n2\n", 1, False),
+        ("", 1, True),
+        ("\tnodes n1\n", 2, True),
+        ("\tshared 1\n", 2, True),
+        (f"\tbase san:0.0.1.scsi-{A}\n", 2, True),
+    ],
+)
+def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, node_count: int, taken: bool) -> None:
+    """Once imported, the LUN of each node's group would be expected on all nodes of the storage."""
+    found = read_file(Kind.STORAGE_CFG, f"lvm: own\n\tvgname own\n{lines}", node_count)
+    assert not isinstance(found, Sections)
+    changes, notes = found({**DOCUMENT, "storage/san": {"type": "multipath"}}, NOBODY, build)
+    assert ("storage/own" in changes) == taken
+    assert [note.line for note in notes if "storage own is skipped" in note.message] == ([] if taken else [1])
