@@ -24,7 +24,7 @@ from store.failpoints import reach
 DECIDED = "restoring"
 PREPARING = DECIDED + durable.TEMPORARY_SUFFIX
 KEYS = "keys"
-_STAGED_KEYS = "keys.backup"
+STAGED_KEYS = "keys.backup"
 """The keys that are to be installed, as a backup without rows. Its checksum shows whether the write was completed."""
 _FORMER = "former"
 """The folder in which the former files are collected, before it is renamed to `before-restore-N`."""
@@ -92,7 +92,7 @@ def _commit(state: Path, label: Label, keys: dict[str, bytes]) -> None:
     (state / PREPARING).rename(state / DECIDED)
     durable.sync_directory(state)
     # A temporary file would leave keys behind after a kill, so this file is written under its final name.
-    with os.fdopen(os.open(state / DECIDED / _STAGED_KEYS, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+    with os.fdopen(os.open(state / DECIDED / STAGED_KEYS, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(b"".join(packed(label, keys, ())))
         file.flush()
         os.fsync(file.fileno())
@@ -110,7 +110,7 @@ def _finish(settings: Settings) -> Path | None:
         for part in ("-wal", "-shm"):
             (state / f"{FILE_NAME}{part}").unlink(missing_ok=True)
         durable.write(state / guard.FILE_NAME, (new / guard.FILE_NAME).read_bytes())
-        (new / _STAGED_KEYS).unlink(missing_ok=True)
+        (new / STAGED_KEYS).unlink(missing_ok=True)
         reach("restore.half")
         (new / FILE_NAME).replace(state / FILE_NAME)
         durable.sync_directory(state)
@@ -125,7 +125,7 @@ def _finish(settings: Settings) -> Path | None:
 def _staged_keys(new: Path) -> dict[str, bytes]:
     """Return the keys that wait in the folder, if any. Earlier versions staged them as separate files."""
     try:
-        with (new / _STAGED_KEYS).open("rb") as file:
+        with (new / STAGED_KEYS).open("rb") as file:
             return unpacked(file)[1]
     except (FileNotFoundError, UsageError):
         return key_files(new / KEYS)

@@ -15,7 +15,8 @@
 The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
 what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
 what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
-feature level 3 stores, the sixth a backup, the seventh what is kept of the last alert, the eighth of another node's health.
+feature level 3 stores, the sixth a backup and the files of a restore, the seventh what is kept of the last alert, the eighth of
+another node's health.
 `namespaces` makes the record of the NVMe namespaces that a node expects, and `reconfigure` the record of the last `reconfigure`.
 `disks` makes the record of a LUN's disk and the values of its acceptances.
 """
@@ -28,7 +29,7 @@ from pathlib import Path
 
 from gossip.wire import codec
 from scripts.golden.alerts import alert_files
-from scripts.golden.backups import backup_files
+from scripts.golden.backups import backup_files, restore_files
 from scripts.golden.cells import cell_files
 from scripts.golden.databases import make_database
 from scripts.golden.disks import disk_files
@@ -118,7 +119,7 @@ def main(arguments: Sequence[str]) -> None:
         case ["trust"] | ["trust", _]:
             files(directory, {"trust-1": trust_files})
         case ["backups"] | ["backups", _]:
-            files(directory, {"backups-1": backup_files})
+            files(directory, {"backups-1": backup_files, "restores-1": restore_files})
         case _:
             sys.exit(
                 "usage: python -m scripts.golden "

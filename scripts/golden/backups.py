@@ -7,10 +7,14 @@ from dataclasses import replace
 from pathlib import Path
 
 from agent.disk.backup import back_up
+from agent.disk.backup_format import packed, unpacked
 from agent.disk.bootstrap import init
-from agent.disk.recovery import open_state
+from agent.disk.recovery import COPY_MARKER, open_state
+from agent.disk.restore_swap import STAGED_KEYS
 from agent.settings.file import Settings
 from store.replica.edits import Edit, encode_body, seal
+
+_GOLDEN_BACKUP = Path(__file__).parents[2] / "tests/data/golden/backups-1/0002.backup"
 
 
 def backup_files() -> Iterator[tuple[str, bytes]]:
@@ -23,6 +27,14 @@ def backup_files() -> Iterator[tuple[str, bytes]]:
         asyncio.run(_write(settings))
         label = back_up(settings, directory / "backup")
         yield f"{label.revision}.backup", (directory / "backup").read_bytes()
+
+
+def restore_files() -> Iterator[tuple[str, bytes]]:
+    """Yield the marker of a restored copy and the keys of a committed restore, which are those of the golden backup."""
+    yield COPY_MARKER, b""
+    with _GOLDEN_BACKUP.open("rb") as file:
+        label, keys, _ = unpacked(file)
+    yield STAGED_KEYS, b"".join(packed(label, keys, ()))
 
 
 async def _write(settings: Settings) -> None:

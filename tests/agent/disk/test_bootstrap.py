@@ -337,6 +337,20 @@ def test_a_killed_init_can_be_repeated_with_incomplete_keys(tmp_path: Path, sett
     assert read_guard(settings.node.state_dir).members[0].signing_key == NodeKeys.load(settings.node.keys_dir).signing_public
 
 
+def test_the_released_mark_of_an_interrupted_setup_is_read(tmp_path: Path, settings_in: Any) -> None:
+    settings = settings_in(tmp_path)
+
+    async def interrupted_setup() -> None:
+        database = await Database.open(settings.node.state_dir)
+        await database.put_meta({"begun": b""})
+        await database.close()
+
+    asyncio.run(interrupted_setup())
+    NodeKeys.generate().save(settings.node.keys_dir)
+    init(settings, "n1", "san")
+    assert "begun" not in loaded(settings).meta
+
+
 def test_a_failed_repetition_keeps_the_keys_that_the_sponsor_registered(
     tmp_path: Path, settings_in: Any, sponsor: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

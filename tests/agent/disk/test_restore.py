@@ -291,3 +291,14 @@ def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in
     assert state.replica.fold.value("wwid/3600a") == {"alias": "vmpool"}
     assert [notice.code for notice in state.notices] == ["database-restored"]
     assert sql(settings.node.state_dir, "SELECT cursor, at, body FROM events") == [(1, 1_700_000_000.5, b"{}")]
+
+
+def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("gossip.wire.original.answers", lambda *_: False)  # The backup's port does not belong to this test.
+    source, spare = settings_in(tmp_path / "source"), settings_in(tmp_path / "spare")
+    restore(source, GOLDEN / "backups-1/0002.backup")
+    committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")
+    shutil.copy(GOLDEN / "restores-1/keys.backup", committed)
+    shutil.copy(GOLDEN / "restores-1/restored-copy", spare.node.state_dir)
+    assert started(spare).copy and not started(source).copy
+    assert key_files(spare.node.keys_dir) == key_files(source.node.keys_dir)
