@@ -206,7 +206,8 @@ def find(console: Console, name: str, address: str) -> None:
 def split(console: Console, source: str | None) -> None:
     """After two sides have retired each other: print the entries that were written here since, for `config import` over there.
 
-    With FILE, an export of the other side, print that with all of this side's changes in it, removals too, for `config apply`.
+    An import does not remove entries or options. To carry over removals too, pass an export of the other side as FILE. The command then
+    prints that export with all of this side's changes, for `config apply`.
 
     \b
     Example:

@@ -57,7 +57,8 @@ def merged(sections: Document, document: Document) -> tuple[Changes, list[Proble
         changes[key] = {**others, **options}
     if kept:
         message = f"options that the file does not mention are kept: {listed(kept, 3)}"
-        notes.append(Problem("import-keeps", "", message, severity=Severity.INFO))
+        hint = "To remove options, run `pathmesh config edit` on this node"
+        notes.append(Problem("import-keeps", "", message, hint=hint, severity=Severity.INFO))
     return changes, notes
 
 
