@@ -29,10 +29,14 @@ class MapState(NamedTuple):
 
 
 class PathState(NamedTuple):
-    """One path device. `size` is in bytes; it is 0 if the array has unmapped the LUN or if the size is unknown."""
+    """One path device. `size` is in bytes; it is 0 if the array has unmapped the LUN or if the size is unknown.
+
+    `listed` is False for a disk that only the kernel knows, because multipathd has refused or dropped it.
+    """
 
     size: int
     marginal: bool = False
+    listed: bool = True
 
 
 @dataclass(frozen=True)

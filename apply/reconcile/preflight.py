@@ -57,6 +57,23 @@ async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse
     return errors
 
 
+async def note_unverified_aliases(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse) -> None:
+    """Add to `attempt.reassigned` the removed LUNs whose alias comes from an interrupted apply.
+
+    The verified file does not contain such an alias, and a second interrupted apply may have replaced the file that did. It is therefore
+    recognized by this: multipathd has loaded it, and no file of the host sets it.
+    """
+    if attempt.remembered.journal is None:
+        return
+    local = {wwid for text in paths.files_of_others().values() for wwid, options in read(text).luns().items() if "alias" in options}
+    found = {
+        holder: await in_use.reason(holder, name)
+        for _, name, holder in _not_given(attempt.names, live.names)
+        if holder and holder not in {*attempt.names, *attempt.noted, *local} and live.luns.get(holder, {}).get("alias") == name
+    }
+    attempt.reassigned = {**found, **attempt.reassigned}
+
+
 def refused_before(attempt: Attempt) -> ApplyOutcome | None:
     """The outcome by which the first version refused this very configuration, for names that can be kept: it stands until somebody asks.
 

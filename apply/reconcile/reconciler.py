@@ -51,7 +51,7 @@ from apply.reconcile.maps.registrations import Keys, keys_in_use
 from apply.reconcile.maps.waiting_io import endangered, keeping, overrides_lose, refused
 from apply.reconcile.ownership import Ownership
 from apply.reconcile.plan import Desired, Hold, going_back, make_plan, reassigned_names, recognised, standing, wanted_names
-from apply.reconcile.preflight import refusals, refused_before, with_names_in_use
+from apply.reconcile.preflight import note_unverified_aliases, refusals, refused_before, with_names_in_use
 from apply.reconcile.steps import Steps
 from apply.reconcile.unconfigured import note_maps, noted_names, with_noted_names
 from apply.reconcile.verify import MAX_ERRORS, limited
@@ -126,7 +126,9 @@ class Reconciler:
         )
         self._maps = MapCare(self._daemon, records, facts or NoFacts())
         missing = MissingMaps(self._daemon, self._map_guard, direct_use, node)
-        self._writing = Writing(paths, self._ledger, self._ownership, self._steps, self._maps, self._map_guard, missing, clock, reach)
+        self._writing = Writing(
+            paths, self._ledger, self._ownership, self._steps, self._maps, self._map_guard, missing, self._in_use, clock, reach
+        )
         self._one_at_a_time = asyncio.Lock()
 
     @property
@@ -333,6 +335,7 @@ class Reconciler:
         return finished(attempt, ApplyState.NOT_APPLICABLE, attempt.waiting, self._clock())
 
     async def _preflight(self, attempt: Attempt, live: Live) -> list[ApplyError]:
+        await note_unverified_aliases(attempt, live, self._paths, self._in_use)
         found = await refusals(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
         wanted = attempt.desired.rendered
         before = Keys(attempt.saved_main, attempt.saved_overrides.merged("defaults"))

@@ -21,10 +21,12 @@ from apply.reconcile.maps.care import MapCare
 from apply.reconcile.maps.differences import wrong_queueing
 from apply.reconcile.maps.guard import MapGuard, MapsAtRisk
 from apply.reconcile.maps.missing import MissingMaps
+from apply.reconcile.maps.waiting_io import endangered, refused
 from apply.reconcile.ownership import Ownership
 from apply.reconcile.steps import Steps
 from apply.reconcile.unconfigured import allows_by_itself
 from apply.reconcile.verify import Findings
+from apply.volumes.in_use import InUse
 from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
@@ -45,6 +47,7 @@ class Writing:
         maps: MapCare,
         map_guard: MapGuard,
         missing: MissingMaps,
+        in_use: InUse,
         clock: Callable[[], float],
         reach: Reach,
     ) -> None:
@@ -55,6 +58,7 @@ class Writing:
         self._maps = maps
         self._map_guard = map_guard
         self._missing = missing
+        self._in_use = in_use
         self._clock = clock
         self._reach = reach
 
@@ -69,7 +73,7 @@ class Writing:
         findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
         fingerprint = self._paths.fingerprint()
         if (findings.errors and fingerprint != attempt.remembered.committed.fingerprint) or await self._must_restore_queueing(attempt):
-            if risks := await self._map_guard.check(attempt):
+            if risks := [*await self._map_guard.check(attempt), *await self._waiting_io(attempt)]:
                 attempt.notes.extend(risks)
                 return judged(attempt, findings, self._clock())
             await self._maps.note(attempt)
@@ -86,11 +90,26 @@ class Writing:
         return replace(findings, luns=tuple(explained))
 
     async def _must_restore_queueing(self, attempt: Attempt) -> bool:
-        """Return whether a configured map has the wrong queueing, and our own `reconfigure` caused it or an admin asked to apply."""
-        candidates = attempt.names.keys() if attempt.force else await self._map_guard.rejected()
-        if attempt.before is None or not wrong_queueing(attempt.desired.rendered.main, attempt.before, candidates):
+        """Return whether a map needs a `reconfigure` to get its queueing back.
+
+        That is a map that our own `reconfigure` rejected, once the sizes agree, unless our file sets its queueing and the map has that
+        value. If an admin asked to apply, it is also any configured map with the wrong queueing.
+        """
+        if attempt.before is None:
+            return False
+        main, rejected = attempt.desired.rendered.main, [wwid for wwid in await self._map_guard.rejected() if wwid in attempt.before.maps]
+        unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
+        if not unverifiable and not wrong_queueing(main, attempt.before, attempt.names if attempt.force else rejected):
             return False
         return attempt.force or not await self._map_guard.check(attempt)
+
+    async def _waiting_io(self, attempt: Attempt) -> list[ApplyError]:
+        """Return an error for each used map whose queued I/O a `reconfigure` would fail, although our files stay the same."""
+        if attempt.before is None:
+            return []
+        main, names = attempt.desired.rendered.main, attempt.before.names
+        at_risk = endangered(main, main, attempt.before, writes=True)
+        return refused({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
         """Write what differs and have it take effect, or take it back. Raises PathmeshError if it is to be tried again."""

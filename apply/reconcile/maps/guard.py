@@ -115,6 +115,8 @@ class MapGuard:
         try:
             await self._repeat_disabling()  # multipathd may have been idle only because it had not begun; `resume` checks once more
             after = await self.snapshot()
+            last = await self._load()
+            await self._store(msgspec.structs.replace(last, rejected=tuple(wwid for wwid in last.rejected if wwid in after.maps)))
         except PathmeshError:
             return []
         (at, before), self._first = self._first, None
@@ -191,7 +193,7 @@ def _with_exact_sizes(snapshot: Snapshot, kernel: KernelSizes) -> Snapshot:
     paths = {wwid: dict(snapshot.paths.get(wwid, {})) for wwid in sizes}
     for device, wwid in kernel.disks_except({device for devices in snapshot.paths.values() for device in devices}).items():
         if wwid in paths:
-            paths[wwid][device] = PathState(0)
+            paths[wwid][device] = PathState(0, listed=False)
     for devices in paths.values():
         devices.update({device: path._replace(size=kernel.path_size(device) or 0) for device, path in devices.items()})
     maps = {wwid: state._replace(size=sizes[wwid]) if wwid in sizes else state for wwid, state in snapshot.maps.items()}

@@ -30,6 +30,11 @@ def side_effects(attempt: Attempt, before: Snapshot, after: Snapshot) -> list[Ap
         else:
             changes = [*_map_changes(attempt, wwid, old, new), *_path_changes(old_paths, new_paths)]
         notes += [ApplyError(code, f"Side effect of an apply on {map_title(wwid, old)}: {text}.", wwid=wwid) for code, text in changes]
+    for wwid in sorted(after.maps.keys() - before.maps.keys()):
+        # A LUN that had no path before has arrived in the meantime, and would have got its map without the apply.
+        if wwid in before.paths and wwid not in attempt.names and not (attempt.desired.empty or _is_leaving(attempt, wwid)):
+            message = f"Side effect of an apply on {map_title(wwid, after.maps[wwid])}: multipathd created the map, which was missing."
+            notes.append(ApplyError(MAP_CHANGED, message, wwid=wwid))
     return notes
 
 
@@ -81,6 +86,7 @@ def _queueing_changes(old: MapState, new: MapState) -> Iterator[Change]:
 
 
 def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) -> Iterator[Change]:
+    old, new = ({device: path for device, path in paths.items() if path.listed} for paths in (old, new))
     if reinstated := [device for device, path in old.items() if path.marginal and device in new and not new[device].marginal]:
         yield MAP_CHANGED, f"multipathd no longer treats {sorted_names(reinstated)} as marginal"
     if lost := old.keys() - new.keys():

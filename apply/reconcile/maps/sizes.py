@@ -24,7 +24,7 @@ def maps_at_risk(snapshot: Snapshot, node: str) -> dict[str, ApplyError]:
     for wwid, state in snapshot.maps.items():
         paths = snapshot.paths.get(wwid, {})
         if any(0 < path.size < state.size for path in paths.values()):
-            errors[wwid] = _shrunk(wwid, state, paths, node)
+            errors[wwid] = (_partly_smaller if sizes_differ(paths) else _shrunk)(wwid, state, paths, node)
         elif sizes_differ(paths):
             errors[wwid] = _partly_grown(wwid, state, paths, node)
     return errors
@@ -36,14 +36,32 @@ def map_title(wwid: str, state: MapState) -> str:
 
 
 def _shrunk(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
-    smaller = sorted_names(device for device, path in paths.items() if 0 < path.size < state.size)
-    damage = "remove the map or disable its queueing" if sizes_differ(paths) else "shrink the map"
-    message = f"The apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {smaller}. Applying would {damage}."
+    message = (
+        f"The apply is waiting for {map_title(wwid, state)}: its LUN is smaller than the map on {_smaller(state, paths)}. "
+        "Applying would shrink the map."
+    )
     hint = (
         f"Restore the size of the LUN on the array, then {_rescan(paths, node)}. The apply continues automatically. "
         f"If the smaller size is intended, run `pathmesh apply --now --force` on {node}."
     )
     return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+
+
+def _partly_smaller(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:
+    """Return the error for a LUN that has shrunk, or that has grown while a path was down. Only a rescan shows which of the two it is."""
+    message = (
+        f"The apply is waiting for {map_title(wwid, state)}: its paths differ in size (smaller than the map on {_smaller(state, paths)}). "
+        "Applying would remove the map or disable its queueing."
+    )
+    hint = (
+        f"Restore any failed paths, and the size of the LUN if it has shrunk on the array. Then {_rescan(paths, node)}. "
+        "The apply continues automatically."
+    )
+    return ApplyError(MAP_AT_RISK, message, hint, wwid=wwid)
+
+
+def _smaller(state: MapState, paths: Mapping[str, PathState]) -> str:
+    return sorted_names(device for device, path in paths.items() if 0 < path.size < state.size)
 
 
 def _partly_grown(wwid: str, state: MapState, paths: Mapping[str, PathState], node: str) -> ApplyError:

@@ -86,3 +86,20 @@ async def test_an_interrupted_replacement_is_completed(tmp_path: Path, point: st
         with pytest.raises(Crash):
             await host.agent(dying_at(point)).converge(replaced)
         assert ((await host.converge(replaced)).state, await host.names()) == (ApplyState.IN_SYNC, {B: "x"})
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize("lines", ["", f"/{A}/\n"])
+async def test_an_alias_from_an_interrupted_apply_can_be_given_to_another_lun(tmp_path: Path, lines: str) -> None:
+    host, replaced = Host(tmp_path / "h"), desired(Lun(B, "x"), digest="d3")
+    host.paths.wwids.write_bytes(HEADER + lines.encode())
+    async with host.running():
+        await host.converge(desired(Lun(B)))
+        with pytest.raises(Crash):
+            await host.agent(dying_at("apply.reconfigured")).converge(desired(Lun(A, "x"), Lun(B), digest="d2"))
+        with pytest.raises(Crash):
+            await host.agent(dying_at("apply.installed")).converge(desired(Lun(B)))
+        host.used[A] = "mounted on /srv"
+        assert "in use: mounted on /srv" in (await host.converge(replaced)).errors[0].message
+        host.used.clear()
+        assert ((await host.converge(replaced)).state, (await host.names())[B]) == (ApplyState.IN_SYNC, "x")

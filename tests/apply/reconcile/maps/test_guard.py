@@ -226,7 +226,7 @@ class Kernel:
         return self.sizes.get(dev, SIZE)
 
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
-        return self.refused
+        return {device: wwid for device, wwid in self.refused.items() if device not in known}
 
 
 @pytest.mark.parametrize(
@@ -236,6 +236,13 @@ class Kernel:
 async def test_sizes_that_only_the_kernel_knows_make_an_edit_wait(host: Host, kernel: Kernel) -> None:
     host.extras["sizes"] = kernel
     assert errors(await host.apply(data(), other("13"))) == [("map-at-risk", DATA)]
+
+
+async def test_a_path_with_a_stale_size_is_not_taken_for_a_smaller_lun(host: Host) -> None:
+    host.change("sdab", size_bytes=SMALLER, state="faulty")
+    (error,) = (await host.apply(data(), other("13"))).errors
+    assert "its paths differ in size" in error.message
+    assert error.hint.startswith("Restore any failed paths") and "--force" not in error.hint and "resize map" not in error.hint
 
 
 # --force
@@ -260,6 +267,8 @@ async def test_a_forced_apply_is_not_rolled_back_for_the_map_that_it_loses(host:
     host.change("sdab", "sdcb", size_bytes=LARGER)
     outcome = await host.apply(data(), other("13"), now=True)
     assert (outcome.state, outcome.notes, host.commands) == (ApplyState.IN_SYNC, (), [f'add map "{DATA}"'])
+    await host.apply(data(), other("13"))
+    assert host.commands == [], "a map that was created again needs no repair"
 
 
 async def test_a_used_map_gets_its_queueing_back_after_a_forced_apply(host: Host) -> None:
@@ -273,6 +282,38 @@ async def test_a_used_map_gets_its_queueing_back_after_a_forced_apply(host: Host
     assert await host.show("data", "%Q") == "on"
     assert ((await host.apply(data(), other("13"))).differing, await host.show("data", "%Q")) == (frozenset(), "5 chk")
     assert notes(await host.apply(data(), other("13"))) == [("map-harmed", DATA)] and host.commands == []
+
+
+@pytest.mark.parametrize(("wwid", "name"), [(DATA, "data"), (FOREIGN, FOREIGN)])
+async def test_queueing_from_the_files_of_the_host_is_restored_after_a_forced_apply(host: Host, wwid: str, name: str) -> None:
+    plain = Lun(DATA, "data")
+    host.use(wwid)
+    host.change(DEVICES[wwid][0], size_bytes=LARGER)
+    await host.apply(plain, other(), force=True)
+    await host.apply(plain, other())
+    assert (host.commands, await host.show(name, "%f")) == ([], "0")
+    host.change(DEVICES[wwid][1], size_bytes=LARGER)
+    await host.apply(plain, other())
+    assert await host.show(name, "%f") == QUEUES
+    await host.apply(plain, other())
+    assert host.commands == []
+
+
+async def test_restoring_queueing_waits_for_io_that_it_would_lose(host: Host) -> None:
+    host.write_local("polling_interval 5")
+    host.use(DATA)
+    host.use(FOREIGN)
+    host.change("sdaa", size_bytes=LARGER)
+    await host.apply(data(), other("13"), force=True)
+    host.change("sdab", size_bytes=LARGER)
+    host.change(*DEVICES[FOREIGN], state="faulty")
+    assert await host.show(FOREIGN, "%Q %f") == f"- {QUEUES}"
+    for now in (False, True):
+        outcome = await host.apply(data(), other("13"), now=now)
+        assert (host.commands, ("waiting-io", FOREIGN) in notes(outcome)) == ([], True)
+    host.change(*DEVICES[FOREIGN], state="ready")
+    await host.apply(data(), other("13"))
+    assert await host.show("data", "%Q") == "5 chk"
 
 
 async def test_wrong_queueing_that_somebody_else_caused_is_repaired_only_on_request(host: Host) -> None:
@@ -301,6 +342,24 @@ async def test_changes_that_the_edit_did_not_ask_for_are_reported(host: Host) ->
     expected = ("from `on` to `7 chk`", "grew", "sdbb as marginal")
     assert all(text in note.message for text, note in zip(expected, outcome.notes, strict=True))
     assert host.commands == ["reconfigure"]
+
+
+async def test_a_removed_map_of_another_program_that_comes_back_is_reported(host: Host) -> None:
+    await host.client.ask(f"del map {FOREIGN}")
+    await host.client.ask("del map data")
+    outcome = await host.apply(data(), other("13"))
+    assert notes(outcome) == [("map-changed", FOREIGN)] and "created" in outcome.notes[0].message
+
+
+async def test_a_path_that_leaves_or_comes_back_is_reported_although_the_kernel_always_has_it(host: Host) -> None:
+    host.extras["sizes"] = Kernel({}, {"sdab": DATA})
+    blacklist = host.paths.conf_dir / "20-local.conf"
+    blacklist.write_text('blacklist {\ndevnode "^sdab$"\n}\n')
+    outcome = await host.apply(data(), other("13"))
+    assert notes(outcome) == [("map-changed", DATA)] and "no longer uses sdab" in outcome.notes[0].message
+    blacklist.unlink()
+    outcome = await host.apply(data(), other("14"), now=True)
+    assert notes(outcome) == [("map-changed", DATA)] and "now also uses sdab" in outcome.notes[0].message
 
 
 # disablequeueing
