@@ -47,6 +47,9 @@ _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
 _OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
 """Only we have it, so the rest of the line may be wrong."""
 _PROPERTY = re.compile(r"[ \t]+([^ \t=:]+)")
+_PLUGIN_HEADER = re.compile(r"[a-z][a-z0-9_-]*: +[A-Za-z][\w.-]*")
+_PROXMOX_PROPERTY = re.compile(r"[ \t]+(?:content +[a-z,]+|shared(?: +[01])?)")
+"""Properties that storages of every type have. They identify a storage.cfg that contains only the storages of plugins."""
 _PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-")
 _OURS = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
 _LISTED = re.compile(r"#?/[^/\s]+/")
@@ -85,10 +88,11 @@ def _sections_of(rows: list[str]) -> Kind | None:
         return Kind.SECTION_CONFIG
     if types - _OURS and types & PROXMOX_TYPES:
         return Kind.STORAGE_CFG
-    if not types & _OURS:
-        return None
-    known = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
     options = {option_name(match[1]) for line in rows if (match := _PROPERTY.match(line)) and not match[1].startswith("#")}
+    if not types & _OURS:
+        is_plugin = any(map(_PLUGIN_HEADER.fullmatch, rows)) and any(map(_PROXMOX_PROPERTY.fullmatch, rows))
+        return Kind.STORAGE_CFG if is_plugin else None
+    known = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
     return Kind.STORAGE_CFG if options - known or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
 
 

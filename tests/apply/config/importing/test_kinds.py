@@ -242,3 +242,8 @@ def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, no
     changes, notes = found({**DOCUMENT, "storage/san": {"type": "multipath"}}, NOBODY, build)
     assert ("storage/own" in changes) == taken
     assert [note.line for note in notes if "storage own is skipped" in note.message] == ([] if taken else [1])
+
+
+def test_a_file_with_only_plugin_storages_is_a_storage_cfg():
+    assert kind_of("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is Kind.STORAGE_CFG
+    assert kind_of("name: example\nspec:\n  content: images\n  shared: 1\n") is None
