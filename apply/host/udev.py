@@ -4,6 +4,7 @@ udev's verdict on a path (`DM_MULTIPATH_DEVICE_PATH`) is made when the path appe
 others would go on treating the paths of a new LUN as plain disks, and those of a removed one as untouchable.
 """
 
+import contextlib
 import re
 from collections.abc import Iterable
 from typing import Protocol
@@ -14,6 +15,8 @@ from apply.host.programs import HostPrograms, Programs
 from store.errors import UnavailableError
 
 TRIGGER_SECONDS = 10.0
+SETTLE_SECONDS = 5
+"""How long to wait for udev. Its queue may never empty while a LUN is unreachable."""
 AT_ONCE = 500
 """Devices that one `udevadm` is told to trigger: a command line has room for some more, and each takes its time."""
 _ARGV = ("udevadm", "trigger", "--action=change", "--subsystem-match=block")
@@ -25,6 +28,9 @@ class Triggers(Protocol):
 
     async def changed(self, devices: Iterable[str]) -> str:
         """Have it look again at the devices of these names; returns why it could not be told of all, empty if it was."""
+
+    async def settle(self) -> None:
+        """Wait briefly until udev has processed its pending events, and so has closed the devices that it probes."""
 
 
 log = structlog.get_logger("host")
@@ -45,6 +51,11 @@ class Udev:
             log.warning("udev not told", why=faults[0], devices=len(names))
         return faults[0] if faults else ""
 
+    async def settle(self) -> None:
+        """Wait for udev's queue. A missing `udevadm` or a timeout is not an error, because the caller checks the devices itself."""
+        with contextlib.suppress(UnavailableError):
+            await self._programs.run("udevadm", "settle", f"--timeout={SETTLE_SECONDS}", seconds=TRIGGER_SECONDS)
+
     async def _trigger(self, names: list[str]) -> str:
         """By a match of names and not by the names themselves: of these one that has gone would keep all others from being told."""
         matches = (f"--sysname-match={name}" for name in names)
@@ -61,3 +72,6 @@ class NoUdev:
     async def changed(self, devices: Iterable[str]) -> str:
         """Leave udev alone."""
         return ""
+
+    async def settle(self) -> None:
+        """Return immediately."""

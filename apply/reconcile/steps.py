@@ -184,6 +184,12 @@ class Steps:
         await self._ownership.withdraw(added)
         await self.trigger(attempt, added)
 
+    async def guard_again(self, attempt: Attempt) -> None:
+        """Repeat `guard` after a `reconfigure`. udev opens each renamed map for a moment, which must not count as a use."""
+        if attempt.ready:
+            await self._udev.settle()
+        await self.guard(attempt)
+
     async def guard(self, attempt: Attempt) -> None:
         """Find out which unwanted lines may go now."""
         guarded = await self._ownership.guarded(attempt.plan, attempt.remembered.owned, force=attempt.force)

@@ -151,7 +151,7 @@ class Writing:
     async def _commit(self, attempt: Attempt, findings: Findings) -> ApplyOutcome:
         files = attempt.desired.rendered.files
         await self._ownership.named(attempt.remembered.owned, attempt.names)
-        await self._steps.guard(attempt)
+        await self._steps.guard_again(attempt)
         ready = () if findings.overridden else attempt.ready
         outcome = judged(attempt, findings, self._clock())
         await self._ledger.commit(outcome, self._committed(attempt, files), ready)

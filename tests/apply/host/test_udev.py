@@ -62,3 +62,9 @@ async def test_one_that_takes_long_is_not_killed(tmp_path: Path, monkeypatch: py
     (tmp_path / "go").touch()
     [process] = programs._going_on["udevadm"]
     assert process.wait(20) == 0 and (tmp_path / "done").exists()
+
+
+async def test_waiting_for_udev_is_bounded_and_never_fails(tmp_path):
+    await Udev(HostPrograms(str(tmp_path))).settle()
+    await Udev(udevadm(tmp_path, f'echo "$@" > {tmp_path}/log; exit 1')).settle()
+    assert (tmp_path / "log").read_text() == "settle --timeout=5\n"

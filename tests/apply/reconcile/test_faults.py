@@ -77,12 +77,16 @@ class Told:
     def __init__(self) -> None:
         self.devices: list[list[str]] = []
         self.why = ""
+        self.when_settled = lambda: None
 
     async def changed(self, devices: Iterable[str]) -> str:
         found = sorted(devices)
         if found:
             self.devices.append(found)
         return self.why if found else ""
+
+    async def settle(self) -> None:
+        self.when_settled()
 
 
 class Node:
@@ -280,6 +284,17 @@ async def test_udev_that_could_not_be_told_is_told_at_the_next_apply(node: Node,
     assert outcome.notes == () and {"sdaa", "sdab"}.issubset(node.udev.devices[0])
     assert len(node.udev.devices) == 1 and (restarted or node.udev.devices == [["sdaa", "sdab"]])
     assert (await agent.converge(ONE)).notes == () and len(node.udev.devices) == 1
+
+
+async def test_a_map_that_udev_is_probing_after_its_rename_is_still_removed(node: Node) -> None:
+    def probe(point: str) -> None:
+        if point == "apply.verified":
+            node.in_use.reasons[B] = "open 1 times"
+
+    await node.converge(desired(Lun(A, "a"), Lun(B, "b")))
+    node.udev.when_settled = node.in_use.reasons.clear
+    outcome = await node.converge(desired(Lun(A, "a"), digest="d2"), probe)
+    assert (outcome.removed, outcome.errors) == ((B,), ())
 
 
 async def test_a_line_is_guarded_by_the_name_that_its_map_last_had(node: Node) -> None:
