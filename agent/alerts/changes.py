@@ -36,7 +36,12 @@ class Change(Enum):
 def worsened(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
     """Return the current problems that are new, or worse than they were reported."""
     usable = {each.place: each.paths.usable for each in reported.values() if each.paths is not None}
-    return [each for name, each in current.items() if _is_worse(each, reported.get(name), usable.get(each.place))]
+    failed = {each.place for each in reported.values() if is_error(each)}
+    return [
+        each
+        for name, each in current.items()
+        if (is_error(each) and each.place not in failed) or _is_worse(each, reported.get(name), usable.get(each.place))
+    ]
 
 
 def _is_worse(trouble: Trouble, before: Trouble | None, usable_before: int | None) -> bool:
@@ -44,7 +49,7 @@ def _is_worse(trouble: Trouble, before: Trouble | None, usable_before: int | Non
     if before is None:
         regained_paths = paths is not None and usable_before is not None and paths.usable > usable_before
         return not (regained_paths and trouble.finding.code in _PARTIAL_LOSS)
-    if is_error(trouble) and not is_error(before):
+    if (is_error(trouble) and not is_error(before)) or not trouble.namespaces <= before.namespaces:
         return True
     if paths is None or before.paths is None or trouble.finding.code == FLAPPING:
         return False
@@ -54,7 +59,11 @@ def _is_worse(trouble: Trouble, before: Trouble | None, usable_before: int | Non
 
 def has_new_error(worse: Iterable[Trouble], reported: Mapping[TroubleId, Trouble]) -> bool:
     """Return whether one of the worsened problems is an error that was not reported as an error."""
-    return any(is_error(each) and (each.id not in reported or not is_error(reported[each.id])) for each in worse)
+    return any(is_error(each) and not _is_same_error(each, reported.get(each.id)) for each in worse)
+
+
+def _is_same_error(trouble: Trouble, before: Trouble | None) -> bool:
+    return before is not None and is_error(before) and trouble.namespaces <= before.namespaces
 
 
 def improved(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
@@ -63,7 +72,9 @@ def improved(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, 
 
 
 def is_milder(trouble: Trouble, before: Trouble) -> bool:
-    """Return whether the same problem has more usable paths than before, or is no longer an error."""
+    """Return whether the same problem has more usable paths than before, affects fewer namespaces, or is no longer an error."""
+    if trouble.namespaces < before.namespaces:
+        return True
     if trouble.paths is not None and before.paths is not None and trouble.finding.code != FLAPPING:
         return trouble.paths.usable > before.paths.usable
     return is_error(before) and not is_error(trouble)

@@ -8,12 +8,14 @@ from agent.alerts.report import AGENT, OwnFindings
 from agent.alerts.troubles import Paths, Trouble
 from agent.judgement.cluster import RESOURCES
 from agent.judgement.redundancy import WITH_PATHS
+from agent.judgement.subsystems import affected_namespaces
 from agent.node import Node
 from agent.picture.cell_view import failed_paths
 from agent.reports.judged import judgement
 from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
 from store.codes.entry import Code, Severity
-from store.codes.finding import Finding, finding
+from store.codes.finding import About, Finding, finding
 from store.codes.hints import placeholders
 from store.codes.host import ALERT_FAILED
 from store.codes.maps import RECOVERING
@@ -71,7 +73,7 @@ class Survey:
             found = [each._replace(recovering=True) for each in (known[1] if known else ()) if each.node in recovering]
             held = {each.node for each in found}
             found += [
-                Trouble(each, _paths(cells.get(node)), recovering=node in recovering)
+                Trouble(each, _paths(cells.get(node)), recovering=node in recovering, namespaces=_namespaces(each, cells.get(node)))
                 for each in _by_node(row.findings)
                 if (node := "".join(each.nodes)) not in held
             ]
@@ -117,6 +119,12 @@ def _of_agent(code: Code, node: str) -> Finding:
 def _without_place(found: Finding) -> Finding:
     """The judgement has put the names of all its nodes before the words; a message names those that it is about."""
     return found._replace(message=found.message.split(": ", 1)[-1]) if found.nodes else found
+
+
+def _namespaces(found: Finding, shown: ShownCell | None) -> frozenset[str]:
+    if found.about is not About.SUBSYSTEM or shown is None or shown.cell is None:
+        return frozenset()
+    return affected_namespaces(found.code, shown.cell.read(SubsystemDetail))
 
 
 def _paths(shown: ShownCell | None) -> Paths | None:

@@ -40,12 +40,14 @@ class Trouble(NamedTuple):
     """A finding on one node, or on none. `of_agent`: the agent finds it of itself.
 
     `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
+    `namespaces` are the WWIDs of the affected namespaces, if the finding is about an NVMe subsystem.
     """
 
     finding: Finding
     paths: Paths | None = None
     of_agent: bool = False
     recovering: bool = False
+    namespaces: frozenset[str] = frozenset()
 
     @property
     def node(self) -> str:
@@ -157,7 +159,7 @@ def _essence(trouble: Trouble) -> tuple[str, ...]:
     """What makes it news if it changes. Not its words: they have times in them, and differ between versions."""
     found, paths = trouble.finding, trouble.paths
     usable = str(paths.usable) if paths is not None and found.code in _OF_PATHS and found.code != FLAPPING else ""
-    return (found.severity.value, usable, *found.ids)
+    return (found.severity.value, usable, *found.ids, *sorted(trouble.namespaces))
 
 
 def _hash(items: Iterable[tuple[str, ...]]) -> str:

@@ -7,7 +7,7 @@ from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
 from apply.health.classify import PathClass
 from store.codes.entry import Code
 from store.codes.finding import About, Finding
-from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, IO_HANGS, NAMESPACE_LOST, NO_PATHS
+from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NO_PATHS
 from store.codes.table import advice
 from store.health.matrix import CellState, Expectation, Judged, ShownCell, roll_up
 
@@ -29,6 +29,17 @@ def judge_subsystem(nqn: str, shown: Mapping[str, ShownCell], _expectation: Expe
     findings = tuple(each for finding in found.values() for each in _specific(finding, details))
     counted = {node: cell.state for node, cell in shown.items() if node not in excluded}
     return Judged(shown, findings, roll_up(counted, expectation))
+
+
+def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
+    """Return the WWIDs of the namespaces that have this problem. The set is empty for a problem of the controllers."""
+    if code == NAMESPACE_LOST:
+        return frozenset(each.wwid for each in detail.lost_namespaces or ())
+    if code == ANA_INACCESSIBLE:
+        return frozenset(each.wwid for each in _inaccessible_namespaces(detail))
+    if code == ALL_PATHS_FAILED:
+        return frozenset(each.wwid for each in detail.namespaces or () if each.state == CellState.FAILED)
+    return frozenset()
 
 
 def _specific(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Iterator[Finding]:
@@ -61,14 +72,18 @@ def _lost_namespaces(detail: SubsystemDetail, words: str) -> _Text:
     return _with_names(words, names, detail.lost_namespace_count or 0), hint
 
 
-def _inaccessible(detail: SubsystemDetail, words: str) -> _Text:
+def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
     live = {each.id for each in detail.path_list if each.state == "live"}
 
     def affected(namespace: ListedNamespace) -> bool:
         states = {state for controller, state in namespace.paths.items() if controller in live}
         return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
 
-    namespaces = [each for each in detail.namespaces or () if affected(each)]
+    return [each for each in detail.namespaces or () if affected(each)]
+
+
+def _inaccessible(detail: SubsystemDetail, words: str) -> _Text:
+    namespaces = _inaccessible_namespaces(detail)
     detached = any(each.missing_paths for each in namespaces)
     accept = ". If it was detached on purpose, run `pathmesh lun accept LUN --node NODE`" if detached else ""
     return _with_names(words, [f"{each.nsid} ({each.wwid})" for each in namespaces]), _CHECK_ARRAY + accept
@@ -84,6 +99,10 @@ def _waiting_io(detail: SubsystemDetail, _words: str) -> _Text:
     if not detail.paths["usable"]:
         return "I/O waits because no controller is live", _RECONNECT + _WAITING
     return _with_names("I/O waits for a path to a namespace", _failed_namespaces(detail)), _remedy(detail)
+
+
+def _flapping(detail: SubsystemDetail, words: str) -> _Text:
+    return _with_names(words, detail.flapping_paths or ()), advice(FLAPPING)
 
 
 def _remedy(detail: SubsystemDetail) -> str:
@@ -106,4 +125,5 @@ _DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
     ALL_PATHS_FAILED: _no_path,
     NO_PATHS: _no_path,
     IO_HANGS: _waiting_io,
+    FLAPPING: _flapping,
 }

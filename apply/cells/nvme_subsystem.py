@@ -49,6 +49,7 @@ class SubsystemDetail(Detail, frozen=True):
     redundancy: str = "none"
     paths: PathCounts = msgspec.field(default_factory=no_paths)
     missing_paths: Sequence[str] = []
+    flapping_paths: Sequence[str] | UnsetType = UNSET
     queueing: str = "none"
     flags: Sequence[Code] = []
     path_list: Sequence[ListedController] = []

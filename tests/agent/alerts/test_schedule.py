@@ -13,7 +13,16 @@ from scripts.golden.alerts import alert_files
 from store.codes.entry import Code
 from store.codes.finding import About, finding
 from store.codes.host import DAEMON_DOWN, WRITE_FAILED
-from store.codes.maps import ALL_PATHS_FAILED, FLAPPING, LUN_SHRUNK, PATH_FAILED, REPORTER_OFFLINE, SINGLE_PATH
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    FLAPPING,
+    LUN_SHRUNK,
+    NAMESPACE_LOST,
+    PATH_FAILED,
+    REPORTER_OFFLINE,
+    SINGLE_PATH,
+    STANDBY_ONLY,
+)
 from store.health.detail import read
 from store.limits import limit
 
@@ -316,3 +325,26 @@ def test_a_failure_after_a_restart_is_not_ended_by_an_earlier_success(world: Wor
 def test_the_subject_names_a_problem_of_the_severity_that_it_claims(world: World) -> None:
     world.run(10, lun("a"), Trouble(finding(LUN_SHRUNK, about=About.LUN, ids=["b"], nodes=["n1"])))
     assert "ERROR: b on n1: data at risk" in world.last["subject"] and world.last["subject"].endswith("(and 1 more)")
+
+
+def test_a_step_up_to_an_error_is_no_recovery_although_more_paths_are_usable(world: World) -> None:
+    world.run(10, lun("a"), lun("a", code=SINGLE_PATH))
+    assert world.run(10, lun("a", 2), lun("a", 2, code=STANDBY_ONLY)) == [(2, "n1", "change")]
+    assert "improved" not in world.last["subject"]
+
+
+def test_standby_paths_that_return_after_an_outage_are_a_recovery(world: World) -> None:
+    world.run(200, lun("a", 0, code=ALL_PATHS_FAILED))
+    assert world.run(60, lun("a", 2, code=STANDBY_ONLY)) == [(30, "n1", "change")]
+    assert "improved" in world.last["subject"]
+
+
+def test_each_further_lost_namespace_is_a_new_error(world: World) -> None:
+    def lost(*wwids: str) -> Trouble:
+        return lun("nqn.a", 4, code=NAMESPACE_LOST)._replace(namespaces=frozenset(wwids))
+
+    world.run(20, lost("eui.1"))
+    assert world.run(200, lost("eui.1", "eui.2")) == [(2, "n1", "change")]
+    assert "improved" not in world.last["subject"]
+    assert world.run(200, lost("eui.2")) == [(30, "n1", "change")]
+    assert "improved" in world.last["subject"]

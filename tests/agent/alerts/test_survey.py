@@ -9,7 +9,17 @@ from agent.alerts.survey import Survey
 from apply.cells.multipath_map import no_paths
 from store.codes.cluster import FLOOR_BLOCKED
 from store.codes.entry import Code
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, IO_HANGS, MAP_NOT_RESIZED, PATH_FAILED, RECOVERING
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    ANA_INACCESSIBLE,
+    CONTROLLER_LOST,
+    FLAPPING,
+    IO_HANGS,
+    MAP_NOT_RESIZED,
+    NAMESPACE_LOST,
+    PATH_FAILED,
+    RECOVERING,
+)
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell
 
 
@@ -54,3 +64,15 @@ def test_the_hints_of_an_alert_have_real_arguments_and_name_the_host(lone: Any) 
     hints = {each["code"]: each["hint"] for each in compose(due, Origin("san", "n1"), 0)["findings"]}
     assert "`multipathd resize map vm-01`" in hints[MAP_NOT_RESIZED] and "n1" in hints[MAP_NOT_RESIZED]
     assert hints[FLOOR_BLOCKED] == "Run `pathmesh doctor` (on n1) for details"
+
+
+def test_a_problem_of_a_subsystem_knows_the_affected_namespaces(lone: Any) -> None:
+    namespaces = [
+        {"wwid": "eui.1", "state": "healthy"},
+        {"wwid": "eui.2", "state": "degraded", "missing_paths": ["nvme:a"]},
+        {"wwid": "eui.3", "state": "failed"},
+    ]
+    detail = {"paths": {**no_paths(), "usable": 2}, "namespaces": namespaces, "lost_namespaces": [{"wwid": "eui.4"}]}
+    lone.observe(Cell(NVME_SUBSYSTEM, "nqn.a", "failed", (ANA_INACCESSIBLE, ALL_PATHS_FAILED, NAMESPACE_LOST), detail))
+    affected = {each.finding.code: each.namespaces for each in lone.run(Survey(lone.node).take()).troubles}
+    assert affected == {ANA_INACCESSIBLE: {"eui.2"}, ALL_PATHS_FAILED: {"eui.3"}, NAMESPACE_LOST: {"eui.4"}}

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, NAMESPACE_LOST
+from store.codes.maps import ALL_PATHS_FAILED, CONTROLLER_LOST, FLAPPING, NAMESPACE_LOST
 from store.codes.table import advice
 from store.health.cells import NVME_SUBSYSTEM, Cell
 from store.health.matrix import RollUp
@@ -30,3 +30,9 @@ def test_each_node_is_named_only_with_the_namespaces_that_it_lost(judged: Any) -
         ("n1", "n3"): "1 (eui.1)",
         ("n2",): "2 (eui.2), 3 (eui.3), 4 (eui.4), 5 (eui.5) and 66 more",
     }
+
+
+def test_a_flapping_controller_is_named(judged: Any) -> None:
+    row = judged({"n1": Cell(NVME_SUBSYSTEM, NQN, "degraded", (FLAPPING,), {"flapping_paths": ["nvme:a"]})})
+    [found] = row.findings
+    assert found.message.endswith(": nvme:a") and found.hint == advice(FLAPPING)
