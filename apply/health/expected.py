@@ -69,6 +69,11 @@ class Baseline(msgspec.Struct, frozen=True):
     disk: DiskRecord = DiskRecord()
 
     @property
+    def accepts_non_optimized(self) -> bool:
+        """Whether the acceptance in force includes that none of the paths is optimized."""
+        return self.accepted is not None and self.accepted.non_optimized and self.source == "accepted"
+
+    @property
     def source(self) -> str:
         """`accepted` while the baseline is exactly what a person accepted, `learned` otherwise, `none` when it is empty."""
         if self.accepted is not None and set(self.accepted.identities) == set(self.identities):

@@ -226,7 +226,8 @@ def _judged(
     for namespace in subsystem.namespaces:
         paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
         found = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
-        verdict = _verdict([*found, *[(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)], (), PathExpectation(None, "none", min_paths=1))
+        found += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
+        verdict = _verdict(found, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
         verdicts.append(verdict)
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
         io_waits |= verdict.state is MapState.FAILED and any(controller.state == "live" for controller, _ in paths)
@@ -253,10 +254,15 @@ def _worst_namespaces(namespaces: Collection[ListedNamespace]) -> list[ListedNam
     return sorted(worst_first[:MOST_NAMESPACES], key=lambda each: each.nsid)
 
 
-def _verdict(found: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation) -> Verdict:
-    """A connection that is not optimized serves I/O too, where a standby path of a SCSI disk does not."""
+def _verdict(
+    found: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation, *, accepted: bool = False
+) -> Verdict:
+    """A connection that is not optimized serves I/O too, where a standby path of a SCSI disk does not.
+
+    `accepted` means that an admin has accepted having no optimized path.
+    """
     pairs = list(found)
-    optimized = any(cls in SERVING for cls, _ in pairs)
+    optimized = accepted or any(cls in SERVING for cls, _ in pairs)
     classes = [PathClass.ACTIVE if cls is PathClass.STANDBY else cls for cls, _ in pairs]
     faults = [reason for _, reason in pairs if reason]
     return map_verdict(classes, faults, list(present), expected, suspended=False, optimized=optimized)

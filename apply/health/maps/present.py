@@ -70,7 +70,7 @@ def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk 
         expected,
         suspended=found.suspended,
         unsafe=on_disk.unsafe,
-        optimized=is_optimized(found, _known_priority(view, wwid, baseline), accepted=_accepts_non_optimized(baseline)),
+        optimized=is_optimized(found, _known_priority(view, wwid, baseline), accepted=baseline.accepts_non_optimized),
     )
     flags = _flags(view, found, expected, verdict, baseline, on_disk)
     state, reasons = verdict.state.value, verdict.reasons
@@ -103,10 +103,6 @@ def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
     map_size = view.sizes.get(wwid, 0)
     outside = view.outside_map.get(wwid, {})
     return sorted(dev for dev, size in outside.items() if size > map_size > 0 or (missing and size == map_size))[:MAX_PATHS_LISTED]
-
-
-def _accepts_non_optimized(baseline: Baseline) -> bool:
-    return baseline.accepted is not None and baseline.accepted.non_optimized and baseline.source == "accepted"
 
 
 def _known_priority(view: HostView, wwid: str, baseline: Baseline) -> int:

@@ -275,3 +275,10 @@ def test_the_nsid_is_read_and_not_taken_from_the_device_name(host: Host) -> None
         host.write(f"{controller}/nvme0n2/{name}", text)  # A private namespace has no multipath head.
     [found] = host.sysfs.subsystems()
     assert [(each.nsid, each.ana) for each in found.namespaces] == [(7, {"nvme0": "optimized"}), (9, {"nvme0": ""})]
+
+
+@pytest.mark.parametrize(("non_optimized", "reasons"), [(True, ()), (False, ("no-optimized",))])
+def test_accepting_ends_the_warning_that_no_path_is_optimized(non_optimized: bool, reasons: tuple[str, ...]) -> None:
+    baseline = accept(Baseline(), Acceptance("a:1", (ONE, TWO), non_optimized=non_optimized), 1e9)
+    [cell] = observe_nvme([subsystem("live", "live", ("non-optimized", "non-optimized"))], {NQN: baseline}, {}, 0.0, 1e9).cells
+    assert cell.reasons == reasons
