@@ -184,5 +184,6 @@ def _condition_words(row: Row, condition: _Condition, nodes: Sequence[str]) -> s
     down = [*(path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id), *detail.missing_paths]
     paths = f"{condition.usable} of {condition.total} paths" if condition.total else "no path"
     words = f"on {listed(nodes, 1)}: {paths} ({', '.join(condition.codes)})"
-    label = "down" if len(nodes) == 1 else f"down on {nodes[0]}"
-    return f"{words}, {label}: {listed(down, 1)}" if down else words
+    where = "" if len(nodes) == 1 else f" on {nodes[0]}"
+    named = (("down", down), ("flapping", detail.flapping_paths or ()))
+    return words + "".join(f", {label}{where}: {listed(ids, 1)}" for label, ids in named if ids)

@@ -469,3 +469,19 @@ def test_a_thousand_rows_on_many_nodes_are_few_elements(cluster: Any, visit: Any
     assert page.evaluate("() => document.querySelector('.grid').scrollTop") == 0
     assert page.locator(f".grid-row[data-key='{key}']").count() == 1, "an open row is not forgotten while it is out of sight"
     accessible(page)
+
+
+def test_a_flapping_path_is_marked_while_it_is_up(cluster: Any, visit: Any) -> None:
+    remarks = visit(cluster.nodes[0]).page.evaluate(
+        """async () => {
+          const { paintPath, pathLine, portsOf } = await import("/static/multipath/paths.js");
+          const paths = ["fc:1>8", "fc:1>9"].map((id) => ({ id, class: "active" }));
+          const [port] = portsOf({ state: "degraded", flapping_paths: ["fc:1>9"], path_groups: [{ group: 1, paths }] });
+          return port.paths.map((path) => {
+            const line = pathLine();
+            paintPath(line, path);
+            return line.lastElementChild.textContent;
+          });
+        }"""
+    )
+    assert remarks == ["", "flapping"]

@@ -109,3 +109,8 @@ def test_one_node_goes_by_its_own_paths(node: str, order: str) -> None:
 def test_what_is_down_stands_before_a_last_path_as_in_the_tables() -> None:
     down = msgspec.structs.replace(lun("failed", "io-hangs", paths=no_paths() | {"usable": 2}), id="z")
     assert verdict(evidence(ailing("a", 1, 1), Situation("", down, down))).summary.startswith("z on n1")
+
+
+def test_a_flapping_path_is_named_for_the_node_that_has_it() -> None:
+    cells = (lun("degraded", "flapping", flapping_paths=[path]) for path in ("fc:1>9", "fc:2>9"))
+    assert "(flapping), flapping on n1: fc:1>9" in verdict(evidence(Situation("", *cells))).summary

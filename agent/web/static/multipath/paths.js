@@ -35,7 +35,7 @@ export function portsOf(cell) {
     const ends = endsOf(String(path.id ?? ""));
     const key = `${ends.transport}:${ends.port}`;
     if (!ports.has(key)) ports.set(key, { key, ...ends, paths: [] });
-    ports.get(key).paths.push({ ...path, known, target: ends.target });
+    ports.get(key).paths.push({ ...path, known, target: ends.target, flapping: (cell.flapping_paths ?? []).includes(path.id) });
   }
   for (const port of ports.values()) port.paths.sort((a, b) => compare(a.target, b.target));
   return [...ports.values()].sort((a, b) => compare(a.key, b.key));
@@ -59,6 +59,7 @@ export function paintPath(element, path) {
   text(target, path.target);
   text(dev, path.dev ?? "");
   const odd = Object.entries(QUIET).filter(([name, usual]) => path[name] && !usual.has(path[name])).map(([name]) => oddWords(name, String(path[name])));
+  if (path.flapping) odd.unshift(t("multipath.path-flapping"));
   if (path.group !== null && path.group !== undefined) odd.push(t("multipath.group", { group: path.group }));
   text(more, odd.join(", "));
 }

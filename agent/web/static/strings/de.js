@@ -129,6 +129,7 @@ export default {
   "multipath.path.transient": "wird geprüft",
   "multipath.path.failed": "ausgefallen",
   "multipath.path.lost": "verloren",
+  "multipath.path-flapping": "instabil",
   "multipath.path-last": "zuletzt bekannt: {state}",
   "multipath.last-known": "zuletzt bekannt: {what}",
   "multipath.chk.faulty": "seine Prüfung schlägt fehl",

@@ -129,6 +129,7 @@ export default {
   "multipath.path.transient": "being checked",
   "multipath.path.failed": "failed",
   "multipath.path.lost": "lost",
+  "multipath.path-flapping": "flapping",
   "multipath.path-last": "last known: {state}",
   "multipath.last-known": "last known: {what}",
   "multipath.chk.faulty": "its check fails",
