@@ -52,8 +52,10 @@ class Finding(NamedTuple):
         used = placeholders(self.hint) & values.keys()
         if not used:
             return name_host(self.hint, ", ".join(self.nodes) if len(self.nodes) <= _NAMED_HOSTS else "each affected node")
-        others = [kind for kind, many in (("LUNs", len(self.ids) > 1 and used != {NODE}), ("nodes", len(self.nodes) > 1)) if many]
-        hint = fill(name_host(self.hint, node), values)
+        template = name_host(self.hint, node)
+        per_lun, per_node = used != {NODE}, used != {"LUN"} or template != self.hint
+        others = [kind for kind, many in (("LUNs", per_lun and len(self.ids) > 1), ("nodes", per_node and len(self.nodes) > 1)) if many]
+        hint = fill(template, values)
         return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
 
     def json(self) -> dict[str, Any]:

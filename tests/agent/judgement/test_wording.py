@@ -47,3 +47,9 @@ def test_a_command_uses_the_name_that_the_map_has_on_its_node(judged):
 def test_no_hint_lacks_its_arguments_while_a_map_recovers(judged):
     row = judged({"n1": lun("degraded", "path-left-out", "non-optimized-group", "path-lost", "recovering")}, expected=("n1",))
     assert [each.code for each in row.findings] == ["path-lost"]
+
+
+def test_a_command_that_applies_to_all_nodes_is_not_to_be_repeated(judged):
+    row = judged({name: lun("degraded", "single-path") for name in ("n1", "n2")}, expected=("n1", "n2"))
+    [both] = in_brief(row.findings, str)
+    assert both.instructions().endswith("min-paths=1`")
