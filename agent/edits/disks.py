@@ -66,6 +66,9 @@ async def accept_size(picture: Picture, writer: Writer, wwid: str, *, shown: int
 
     Raises the same errors as `confirm_disk`, and UsageError `cell-unknown` if no node can see the smaller size now.
     """
+    if wwid not in picture.config.model.enabled:
+        message = f"LUN {wwid} is not enabled on the allow-list, so no size is remembered for it"
+        raise UsageError(message, code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems and what to do")
     row = _row_with(picture, wwid, (LUN_SHRUNK,), "is not reported as shrunk")
     current = {node: report for node, report in sorted(disk_reports(row.nodes).items()) if report.current}
     sizes = {min(seen) for node, report in current.items() if LUN_SHRUNK in report.risks and (seen := _path_sizes(row, node))}

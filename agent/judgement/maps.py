@@ -39,6 +39,11 @@ from store.health.matrix import CellState, Expectation, Judged, RollUp, ShownCel
 
 _KNOW_IT = frozenset({PATH_SIZES_DIFFER, MAP_NOT_RESIZED})
 _SEES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, CellState.UNEXPECTED})
+_SHRUNK_AND_NOT_ENABLED = (
+    "Restore its former size on the array before anything is written. "
+    "Only if the LUN was shrunk on purpose, rescan its paths on NODE and run `multipathd resize map MAP`"
+)
+"""Nodes remember the sizes of enabled LUNs only, so no other LUN has a size to accept."""
 
 
 class _LastDisk(DiskDetail, frozen=True):
@@ -48,6 +53,7 @@ class _LastDisk(DiskDetail, frozen=True):
 class JudgedDetail(DiskDetail, frozen=True):
     """What of a map's detail is judged."""
 
+    allowed: bool | UnsetType = UNSET
     read_only: bool | UnsetType = UNSET
     last: _LastDisk | None = None
     flapping_paths: Sequence[str] = []
@@ -107,6 +113,8 @@ def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectatio
         found[PRODUCT_DIFFERS] = _about(found[PRODUCT_DIFFERS], message)
     if LUN_SHRUNK in found and all(reports[node].disk.accepted_size for node in found[LUN_SHRUNK].nodes):
         found[LUN_SHRUNK] = _not_resized(found[LUN_SHRUNK], reports)
+    elif LUN_SHRUNK in found and (expectation.stray or {each.allowed for each in told.values()} == {False}):
+        found[LUN_SHRUNK] = found[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
     if NO_OPTIMIZED in found and expectation.stray:
         hint = "Restore the paths to the controller that owns the LUN. Paths can be accepted only for a LUN that is on the allow-list"
         found[NO_OPTIMIZED] = found[NO_OPTIMIZED]._replace(hint=hint)

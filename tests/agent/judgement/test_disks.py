@@ -84,3 +84,11 @@ def test_a_node_that_still_uses_the_size_from_before_an_acceptance_is_the_one_at
     assert (row.state, found.code, found.nodes) == (RollUp.FAILED, "lun-shrunk", ("n1",))
     assert "`multipathd resize map pool`" in found.instructions()
     assert judged({"n1": seen(accepted_size=64 * MIB), "n2": seen()}, expected=BOTH).findings == (), "it has grown again"
+
+
+@pytest.mark.parametrize("expected", [(), BOTH], ids=["unconfigured", "disabled"])
+def test_a_shrunk_lun_that_is_not_enabled_has_no_size_to_accept(judged: Any, expected: tuple[str, ...]) -> None:
+    [found] = judged({"n1": seen("failed", "lun-shrunk", allowed=False), "n2": seen(allowed=False)}, expected=expected).findings
+    assert "accept-size" not in found.hint and "on n1 and run `multipathd resize map pool`" in found.instructions()
+    [found] = judged({"n1": seen("failed", "lun-shrunk", allowed=True), "n2": seen(allowed=True)}, expected=BOTH).findings
+    assert "accept-size" in found.hint
