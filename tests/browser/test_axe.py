@@ -86,6 +86,10 @@ def test_configuration(cluster: Cluster, visit: Any, axe: Check, asked: Any) -> 
     page.get_by_label(f"Name of {LUN_A}").fill("vm-1")
     page.get_by_label(f"{LUN_B} is allow-listed").uncheck()
     page.get_by_role("button", name=f"Options of {LUN_A}").click()
+    page.locator(".save-bar .finding", has_text="is removed").first.wait_for()
+    axe(page, "luns with a removal")
+    page.get_by_label(f"{LUN_B} is allow-listed").check()
+    page.get_by_label(f"Name of {LUN_B}").fill("second")
     page.locator(".save-bar summary").click()
     axe(page, "luns")
     for part, ready in (("storages", ".storage .chain"), ("preview", ".node-files"), ("overrides", "textarea")):
