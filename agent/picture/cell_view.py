@@ -64,6 +64,18 @@ def acceptance_json(found: ToldAcceptance | None) -> dict[str, Any] | None:
     return told | {"person": plain_name(found.person)} if found.person else told
 
 
+def paths_json(detail: MapDetail) -> dict[str, Any]:
+    """Return the members that describe the paths of a multipath map or of an NVMe subsystem."""
+    return {
+        "redundancy": detail.redundancy,
+        "paths": detail.paths,
+        "missing_paths": detail.missing_paths,
+        "failed_paths": failed_paths(detail),
+        "queueing": detail.queueing,
+        "flags": detail.flags,
+    }
+
+
 def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
     """One cell. `age_seconds` is the reporter's and is added by whoever shows it."""
     cell = shown.cell
@@ -82,15 +94,7 @@ def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
         }
     if cell.kind == MULTIPATH_MAP:
         detail = cell.read(MapDetail)
-        document |= {
-            "redundancy": detail.redundancy,
-            "paths": detail.paths,
-            "missing_paths": detail.missing_paths,
-            "failed_paths": failed_paths(detail),
-            "queueing": detail.queueing,
-            "flags": detail.flags,
-            "acked": acceptance_json(detail.acked),
-        }
+        document |= {**paths_json(detail), "acked": acceptance_json(detail.acked)}
         if detail.flapping_paths:
             document["flapping_paths"] = detail.flapping_paths
     else:

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from agent.picture.cell_view import cell_json, failed_paths
+from agent.picture.cell_view import cell_json, paths_json
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
@@ -49,12 +49,7 @@ def _node_json(picture: Picture, row: Row, name: str, shown: ShownCell) -> dict[
     return {
         **{member: cell[member] for member in ("state", "reasons", "acked", "observed_at", "seq") if member in cell},
         **({"last": cell["last"]} if isinstance(cell.get("last"), Mapping) else {}),
-        "redundancy": detail.redundancy,
-        "paths": detail.paths,
-        "missing_paths": detail.missing_paths,
-        "failed_paths": failed_paths(detail),
-        "queueing": detail.queueing,
-        "flags": detail.flags,
+        **paths_json(detail),
         "controllers": [{"id": each.id, "state": each.state} for each in subsystem.path_list],
         "namespace_count": subsystem.namespace_count or 0,
         "lost_namespace_count": subsystem.lost_namespace_count or 0,

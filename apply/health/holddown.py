@@ -27,7 +27,7 @@ class Shown(Struct, frozen=True):
     """What is shown of one map, and the memory behind it.
 
     `good` counts the polls in a row that were better than what is shown; `history` is the recent history of its paths; `last` is what
-    the last poll told that could see the map, and `seen` the detail that it was made from.
+    was reported by the last poll that could see the map, and `seen` is the detail it was built from.
     """
 
     state: str
