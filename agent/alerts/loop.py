@@ -174,7 +174,9 @@ class Alerts:
                 changed[outlet.destination.id] = msgspec.json.encode(outlet.kept)
         if changed:
             try:
-                await self._records.change(DESTINATION, changed, self._former)
+                # Shielded, because the database skips a queued write whose caller was cancelled. An agent that stops right
+                # after sending would forget the alert, and never report that the problem is resolved.
+                await asyncio.shield(self._records.change(DESTINATION, changed, self._former))
             except PathmeshError as fault:
                 log.warning("sent alerts not noted", code=fault.code, why=fault.message)
 

@@ -1,5 +1,7 @@
 """Real agents call for help, under the unit's restrictions where this user can impose them."""
 
+import asyncio
+import dataclasses
 import json
 import subprocess
 import sys
@@ -9,9 +11,14 @@ from typing import Any
 
 import pytest
 
+from agent.alerts.loop import Alerts
+from agent.alerts.report import DESTINATION
+from agent.alerts.schedule import Due, Occasion
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B, path_id, write_luns
+from store.records import MemoryRecords
+from tests.agent.conftest import make_settings
 
 
 def start(node: Node) -> None:
@@ -85,6 +92,38 @@ def test_a_lone_node_knows_after_a_restart_what_it_sent(tmp_path: Path, hook: An
     node.start_agent()
     wait_for("its end is told", lambda: len(posts.got) > 1)
     assert [each["kind"] for each in posts.got] == ["problem", "resolved"]
+
+
+class BusyRecords(MemoryRecords):
+    """A database that is busy with other writes until `free` is set."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.queued, self.free, self.written = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def change(self, *arguments: Any) -> None:
+        self.queued.set()
+        await self.free.wait()
+        await super().change(*arguments)
+        self.written.set()
+
+
+def test_a_sent_alert_is_stored_although_the_agent_stops_while_the_database_is_busy(lone: Any, hook: Any, tmp_path: Path) -> None:
+    posts = hook()
+    node = dataclasses.replace(lone.node, settings=make_settings(tmp_path / "alerting", alerts={"webhook": posts.url}))
+
+    async def send_and_stop() -> dict[str, bytes]:
+        records = BusyRecords()
+        alerts = Alerts(node, records, asyncio.Event())
+        sending = asyncio.create_task(alerts._send(alerts._outlets[0], Due(Occasion.RESOLVED, {})))
+        await records.queued.wait()
+        sending.cancel()
+        await asyncio.wait([sending])
+        records.free.set()
+        await asyncio.wait_for(records.written.wait(), 5)
+        return await records.load(DESTINATION)
+
+    assert len(lone.run(send_and_stop())) == len(posts.got) == 1
 
 
 def test_without_a_destination_a_test_is_refused_and_nothing_is_loaded(lone: Any) -> None:
