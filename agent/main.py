@@ -60,12 +60,12 @@ from gossip.wire.keys import verify
 from gossip.wire.sockets import check_file_limit
 from gossip.wire.transport import Knocked, TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
-from store.database.file import DatabaseRecords
+from store.database.sqlite import DatabaseRecords
 from store.errors import PathmeshError
-from store.health.rows import SINCE, decode_stream
+from store.health.storage_format import SINCE, decode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
-from store.replica.members import MEMBER_PREFIX
+from store.replica.auth.members import MEMBER_PREFIX
 
 UNANSWERED_QUESTIONS = 12
 """A poll asks a handful of questions, each twice: so many time-outs may pass before it is late."""

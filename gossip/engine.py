@@ -57,14 +57,14 @@ from gossip.wire.messages import Declined, Delta, Digest, Early, Hello, Ping, Po
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.codes.cluster import CLONE, CONFIG_BEHIND, RETIRED
 from store.codes.files import CLONED
+from store.codes.revocation import KEY_REPLACED, SLOWED
 from store.codes.table import advice
-from store.codes.trust import KEY_REPLACED, SLOWED
 from store.health.matrix import Reporter
 from store.health.streams import HealthStream, OwnStream
 from store.limits import limit
+from store.replica.auth.members import MEMBER_PREFIX, Member
 from store.replica.clocks import Dot, Vector, dominates
 from store.replica.edits import SignedEdit
-from store.replica.members import MEMBER_PREFIX, Member
 from store.replica.replica import Replica
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ import msgspec
 from gossip.wire.messages import Beat, Digest, Place
 from store.health.streams import CellEntry, Head, HealthDelta, HealthStream, Held, Merge, OwnStream, new_stream
 from store.limits import limit
+from store.replica.auth.members import Registry
 from store.replica.edits import Verify
-from store.replica.members import Registry
 
 NAMES_BYTES = 52
 """How much longer an entry is on the wire than its mark says: there its fields have names."""

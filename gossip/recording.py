@@ -28,12 +28,12 @@ from gossip.tape import Input, Tape
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import MessageReceived, PeerUp
-from store.health.rows import decode_stream, encode_stream
+from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import HealthStream
 from store.limits import limit
-from store.replica.base import Base, decode_base, encode_base
+from store.replica.auth.members import Member
+from store.replica.checkpoint import Base, decode_base, encode_base
 from store.replica.edits import Verify, decode_edit
-from store.replica.members import Member
 from store.replica.replica import Replica
 
 if TYPE_CHECKING:

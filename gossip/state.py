@@ -11,9 +11,9 @@ from gossip.exchange import Exchange
 from gossip.stability import Clocks
 from gossip.wire.messages import SESSION_BYTES, Message
 from store.codes.entry import Code
+from store.replica.auth.members import Member
 from store.replica.clocks import Dot
 from store.replica.edits import Verify
-from store.replica.members import Member
 from store.replica.replica import Replica
 
 if TYPE_CHECKING:

@@ -19,11 +19,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from urllib.parse import unquote_to_bytes
 
+from store.booleans import FALSE_WORDS, TRUE_WORDS, truth
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys
 from store.errors import UsageError
 from store.limits import limit
-from store.text import InvalidText, Issue, remark, visible
-from store.words import FALSE_WORDS, TRUE_WORDS, truth
+from store.text_decoding import InvalidText, Issue, remark, visible
 
 DEFAULTS_ID = "global"
 MAX_CONFIG_BYTES = limit("config_bytes")
@@ -97,13 +97,13 @@ class Parsed:
 
 
 def own_words(line: str) -> int:
-    """Where in a line the words begin that people write as they like: a remark, or the value of `comment` (see `store.text`)."""
+    """Where in a line the words begin that people write as they like: a remark, or the value of `comment` (see `store.text_decoding`)."""
     found = _COMMENT.match(line)
     return found.end() if found else remark(line)
 
 
 def parse(text: str, *, lenient: bool = False) -> Parsed:
-    """Read a text as `store.text` gives it; never raises.
+    """Read a text as `store.text_decoding` gives it; never raises.
 
     Strictly, everything that is not the plain format is an issue. Leniently (for files that come from elsewhere) `notes` tell what was
     dropped or changed. An issue is then only what is over a limit, and what could be about another LUN or disable it or not.

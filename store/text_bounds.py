@@ -7,7 +7,7 @@ the line at which the bound is exceeded.
 import re
 
 from store.limits import limit
-from store.text import InvalidText, Issue
+from store.text_decoding import InvalidText, Issue
 
 _STRING = r'"(?:[^"\\\n]|\\.)*+"?'
 _JSON_TOKEN = re.compile(_STRING + r"|[\[\]{}]")

@@ -25,12 +25,12 @@ from scripts.hostlab import dropin
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.rendered import objections
 from store.document import Options
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import Base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, ended_value, member_value
+from store.replica.checkpoint import Base
 from store.replica.clocks import Dot, join
 from store.replica.edits import CHANGE, Edit, SignedEdit, encode_body, frozen_changes, seal, session_actor
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, ended_value, member_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
 

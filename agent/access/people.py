@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 from agent.access import name_service
 from store.limits import limit
-from store.replica.person import plain_name
+from store.replica.audit_user import plain_name
 
 NAME_SECONDS = 60.0
 """For so long a name is not asked for again."""

@@ -33,7 +33,7 @@ from agent.settings.kinds import is_url
 from apply.host.programs import HostPrograms
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import PathmeshError
-from store.text import InvalidText, read_text
+from store.text_decoding import InvalidText, read_text
 
 _ROUNDS = 50_000
 """Of the hash by which nodes know that they mean the same destination: guessing a URL from it is to be dear."""

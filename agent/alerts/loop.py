@@ -23,8 +23,8 @@ from store.codes.host import ALERT_FAILED
 from store.errors import PathmeshError
 from store.health.cells import Cell
 from store.health.matrix import Reporter
+from store.kv import Records
 from store.limits import limit
-from store.records import Records
 
 SETTLE_SECONDS = 0.3
 """From news to the look at them: what one cable does to several nodes is one message."""

@@ -43,8 +43,8 @@ from agent.api.operations import (
 from agent.api.requests import ApiRequest, check_no_body, check_query, decoder_of, json_response, with_plain_query
 from agent.api.routes import Access, Operation
 from agent.node import Node
+from store.booleans import masked
 from store.errors import PathmeshError
-from store.words import masked
 
 _log = structlog.get_logger("api")
 

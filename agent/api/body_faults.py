@@ -9,7 +9,7 @@ from typing import Any, Never
 
 import msgspec.inspect as types
 
-from store.text import InvalidText, has_bytes, settled, undecided, utf16
+from store.text_decoding import InvalidText, has_bytes, settled, undecided, utf16
 
 _QUOTED = 40
 

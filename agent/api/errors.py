@@ -14,10 +14,10 @@ from apply.options.problems import Problem
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED
 from store.codes.files import CLONED
 from store.codes.host import INTERNAL, PURGE_FAILED, STOPPING
+from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
 from store.codes.table import TABLE
-from store.codes.trust import KEY_REPLACED, KEY_UNSIGNED
 from store.errors import ConflictError, PathmeshError, UnavailableError, UsageError
-from store.text import InvalidText
+from store.text_decoding import InvalidText
 
 log = structlog.get_logger("api")
 

@@ -18,10 +18,10 @@ from starlette.types import Scope
 
 from agent.api.body_faults import fault_of
 from agent.api.routes import ParameterKind, Query
+from store.booleans import truth
 from store.errors import UsageError
 from store.limits import limit
-from store.text import OwnWords, comment, has_bytes, settled, undecided, written_out
-from store.words import truth
+from store.text_decoding import OwnWords, comment, has_bytes, settled, undecided, written_out
 
 _Body = TypeVar("_Body")
 Values = dict[str, str | int | bool]
@@ -105,7 +105,7 @@ async def body_text(request: Request, own_words: OwnWords) -> str:
 
 
 async def body_undecided(request: Request) -> str:
-    """The same for a text whose kind follows from its content: `store.text.settled` reads what is left of it."""
+    """The same for a text whose kind follows from its content: `store.text_decoding.settled` reads what is left of it."""
     _check_type(request, "text/plain")
     return undecided(await body_bytes(request, limit("document_request_bytes")))
 

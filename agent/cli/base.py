@@ -12,7 +12,7 @@ from agent.cli.console import Console
 from agent.cli.errors import FAILED, USAGE
 from agent.cli.output import one_line
 from agent.cli.process import INTERRUPTED, run_command
-from store.text import argument, comment, has_bytes, written_out
+from store.text_decoding import argument, comment, has_bytes, written_out
 
 if TYPE_CHECKING:
     WholeNumber = click.ParamType[int]
@@ -115,7 +115,7 @@ def _names_file(param: click.Parameter) -> bool:
 
 
 def _word(param: click.Parameter, word: Any) -> Any:
-    """A word of the command line as text; what is not UTF-8 is read in comments and reasons alone (see `store.text`)."""
+    """A word of the command line as text; what is not UTF-8 is read in comments and reasons alone (see `store.text_decoding`)."""
     if not isinstance(word, str):
         return word
     text = argument(word)

@@ -4,8 +4,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from store.text import visible, written_out
-from store.words import masked
+from store.booleans import masked
+from store.text_decoding import visible, written_out
 
 
 class Painted(NamedTuple):

@@ -26,11 +26,11 @@ from agent.cli.rank import cell_rank, last_path_nodes, lun_rank, on_last_path
 from agent.cli.selection import EVERYTHING, Selection, is_well
 from agent.cli.subsystem_screen import status_lines, status_records
 from agent.judgement.rank import LAST_PATH
+from store.booleans import who
 from store.codes.cluster import CONFLICTS
 from store.codes.maps import PATHS_NOT_LEARNED
 from store.codes.table import advice, told
 from store.errors import listed
-from store.words import who
 
 BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12

@@ -20,11 +20,11 @@ from agent.cli.client import AgentClient, quoted
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
 from agent.cli.output import one_line, short
+from store.booleans import bare
 from store.errors import ConflictError, UsageError, listed
 from store.limits import limit
-from store.text import InvalidText, OwnWords, read_text
 from store.text_bounds import check_length
-from store.words import bare
+from store.text_decoding import InvalidText, OwnWords, read_text
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -9,7 +9,7 @@ from agent.edits.writer import Writer
 from gossip.events import Located, Publish
 from gossip.runner import Runner
 from store.errors import PathmeshError
-from store.replica.members import MEMBER_PREFIX, member_value
+from store.replica.auth.members import MEMBER_PREFIX, member_value
 
 LOOK_SECONDS = 0.5
 AGAIN_SECONDS = 10.0

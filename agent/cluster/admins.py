@@ -1,10 +1,10 @@
 """Who the admins are, and what to tell somebody who asks another node for an admin's work."""
 
 from gossip.engine import Engine
+from store.codes.revocation import NO_ADMIN
 from store.codes.table import advice
-from store.codes.trust import NO_ADMIN
 from store.errors import PathmeshError, listed
-from store.replica.members import Role
+from store.replica.auth.members import Role
 
 
 def admins(engine: Engine) -> list[str]:

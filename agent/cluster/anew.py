@@ -18,12 +18,12 @@ from agent.settings.file import Settings
 from apply.config.login_portals import PORTAL_PREFIX, login_portals
 from apply.health.disk_acceptances import DISK_PREFIX
 from gossip.join.tokens import RECORD_KIND as TOKENS
-from store import durable
+from store import atomic_file
 from store.document import Options, in_document
 from store.errors import UsageError, listed
 from store.replica.clocks import dominates
 from store.replica.edits import Edit, encode_body, frozen_changes, seal
-from store.replica.level import LEVEL
+from store.replica.feature_level import LEVEL
 from store.replica.replica import Replica
 
 
@@ -78,7 +78,7 @@ async def _begin(state: OpenedState, settings: Settings) -> None:
         body = encode_body(edit)
         log.append(seal(edit, body, state.keys.sign(body)))
     (directory / guard.FILE_NAME).unlink()
-    durable.sync_directory(directory)
+    atomic_file.sync_directory(directory)
     facts = {"node": encode_birth(birth), "epoch": state.epoch.to_bytes(8, "big")}
     await state.database.begin_anew(facts, log, (applied_clock.RECORD_KIND, TOKENS))
     (directory / COPY_MARKER).unlink(missing_ok=True)  # The new cluster has no original.

@@ -14,10 +14,10 @@ from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.cluster import JOINING, LEAVE_UNHEARD, RETIRED
 from store.codes.table import advice
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.errors import PathmeshError, UnavailableError
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot, covers
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 
 META = "departed"
 """The fact in the database that others know of this node's leaving, so that it need not tell anybody after a restart."""

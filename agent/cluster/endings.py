@@ -8,11 +8,11 @@ from agent.picture.cell_view import iso
 from gossip.engine import Engine
 from store.document import WWID_PREFIX, in_document
 from store.errors import ConflictError, UsageError, listed
-from store.replica import level
+from store.replica import feature_level
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, ended_value
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
 from store.replica.clocks import Dot, dominates
 from store.replica.edits import Edit
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, ended_value
 from store.replica.replica import Replica
 from store.section_config import text_digest
 
@@ -37,7 +37,7 @@ class Endings:
         )  # an admin can hide its own
         if member is None:
             raise UsageError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
-        fells = evict and replica.fold.level >= level.TRUST
+        fells = evict and replica.fold.level >= feature_level.TRUST
         if member.state is MemberState.RETIRED and (not fells or _evicted(replica, member)):
             raise UsageError(f"{name} is retired already", code="exists")
         if name == self._engine.identity.name:
@@ -65,11 +65,11 @@ class Endings:
         let_in = [m.name for m in replica.registry.active if m.name != member.name and _sponsor(replica, m) == member.name]
         written = sorted(k for k in replica.fold if in_document(k) and (w := replica.fold.winner(k)) and w.author == member.name)
         warnings = []
-        if replica.fold.level < level.TRUST:
+        if replica.fold.level < feature_level.TRUST:
             waiting = []
             warnings.append(
-                f"below feature level {level.TRUST} nothing falls, and edits of {member.name} that a member passes on are still taken: "
-                f"`pathmesh cluster level --raise {level.TRUST}`, then evict it again"
+                f"below feature level {feature_level.TRUST} nothing falls, and edits of {member.name} that a member passes on are still taken: "
+                f"`pathmesh cluster level --raise {feature_level.TRUST}`, then evict it again"
             )
         elif unsure:
             warnings.append(

@@ -14,7 +14,7 @@ from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.document import DEFAULTS
 from store.errors import listed
-from store.replica.fold import Fold
+from store.replica.registers import Fold
 
 
 @dataclass(frozen=True)

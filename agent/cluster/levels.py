@@ -8,7 +8,7 @@ from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from gossip.engine import Engine
 from store.errors import UsageError, listed
-from store.replica import level
+from store.replica import feature_level
 from store.replica.clocks import Dot
 
 
@@ -29,7 +29,7 @@ class Levels:
         found: dict[str, int | None] = {}
         for member in self._engine.replica.registry.active:
             own = member.name == self._engine.identity.name
-            found[member.name] = level.LEVEL if own else self._picture.node_facts(member.name).level or None
+            found[member.name] = feature_level.LEVEL if own else self._picture.node_facts(member.name).level or None
         return found
 
     def describe(self) -> dict[str, Any]:
@@ -51,7 +51,7 @@ class Levels:
                 f"the cluster is at level {present} already: a level is never taken back",
                 code="exists" if wanted == present else "bad-level",
             )
-        missing = level.not_speaking(wanted, self.spoken())
+        missing = feature_level.not_speaking(wanted, self.spoken())
         if missing:
             raise UsageError(
                 f"level {wanted} is not spoken by {listed(missing, 20)}",
@@ -59,5 +59,5 @@ class Levels:
                 hint="upgrade them first; retire those that are gone for good",
             )
         changes = level_changes(wanted, self._engine.replica.fold, self._picture, self._writer.hosts)
-        value = {level.LEVEL_KEY: level.level_value(wanted)}
+        value = {feature_level.LEVEL_KEY: feature_level.level_value(wanted)}
         return await self._writer.record(value, reason=reason or f"level {wanted}", dry_run=dry_run), changes

@@ -17,9 +17,9 @@ from gossip.runner import boottime_ms
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from store.errors import UsageError
 from store.limits import limit
+from store.replica.audit_user import person_of
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
 from store.replica.clocks import Dot
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
-from store.replica.person import person_of
 
 
 def _identity(node: Member | JoinRequest) -> set[bytes | str]:

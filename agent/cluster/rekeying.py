@@ -27,13 +27,13 @@ from gossip.wire.courier import deliver
 from gossip.wire.keys import NodeKeys, verify
 from gossip.wire.messages import Delta, Hello
 from store.codes.cluster import JOINING
-from store.codes.trust import KEY_REPLACED, KEY_UNSIGNED
+from store.codes.revocation import KEY_REPLACED, KEY_UNSIGNED
 from store.errors import PathmeshError, UsageError, listed
 from store.failpoints import reach
-from store.replica import level
+from store.replica import feature_level
+from store.replica.auth.key_rotation import ballot, majority, replacement_value, succession_value, successor_actor, voters
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role
 from store.replica.clocks import Actor, covers
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role
-from store.replica.succession import ballot, majority, replacement_value, succession_value, successor_actor, voters
 
 LOOK_SECONDS = 0.5
 CALL_SECONDS = 3.0
@@ -190,11 +190,13 @@ class Rekeying:
         return me
 
     def _require_level(self) -> None:
-        if (present := self._engine.replica.fold.level) < level.TRUST:
+        if (present := self._engine.replica.fold.level) < feature_level.TRUST:
             hint = "see `pathmesh cluster anew --help`"
             if found := admins(self._engine):
-                hint = f"Run `pathmesh cluster level --raise {level.TRUST}` on {found[0]}."
-            raise UsageError(f"the cluster is at feature level {present}: this needs {level.TRUST}", code="level-too-low", hint=hint)
+                hint = f"Run `pathmesh cluster level --raise {feature_level.TRUST}` on {found[0]}."
+            raise UsageError(
+                f"the cluster is at feature level {present}: this needs {feature_level.TRUST}", code="level-too-low", hint=hint
+            )
 
     def _heard(self, name: str) -> bool:
         return name == self._birth.name or self._engine.liveness.opinion(name) is Opinion.ONLINE

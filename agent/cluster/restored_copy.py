@@ -11,7 +11,7 @@ from gossip.wire import codec
 from gossip.wire.courier import deliver
 from gossip.wire.keys import NodeKeys
 from gossip.wire.messages import Hello
-from store import durable
+from store import atomic_file
 from store.codes.cluster import CLONE
 from store.codes.files import ALREADY_RUNNING, CLONED, STATE_DIR
 from store.errors import PathmeshError, UnavailableError, UsageError
@@ -61,7 +61,7 @@ async def take_over(settings: Settings) -> tuple[str, bool]:
             raise UsageError(f"the original {name} is still running; nothing was changed", code=CLONE, hint=hint)
         if state.copy:
             (directory / COPY_MARKER).unlink()
-            durable.sync_directory(directory)
+            atomic_file.sync_directory(directory)
     except OSError as fault:
         raise UnavailableError(f"{directory / COPY_MARKER}: cannot be removed: {fault.strerror}", code=STATE_DIR) from None
     finally:

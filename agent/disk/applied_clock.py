@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable
 import msgspec
 
 from agent.disk.guard import Keeper
-from store.records import Records
+from store.kv import Records
 from store.replica.clocks import Vector, dominates, join, meet
 
 RECORD_KIND = "applied"

@@ -13,10 +13,10 @@ from agent.disk.birth import decode_birth, not_a_member
 from agent.disk.recovery import load_keys
 from agent.disk.restore_swap import DECIDED, key_files
 from agent.settings.file import Settings
-from store import durable
+from store import atomic_file
 from store.codes.files import DATABASE_FAILED, STATE_DIR
-from store.database.file import FILE_NAME
-from store.database.rows import snapshot
+from store.database.export import snapshot
+from store.database.sqlite import FILE_NAME
 from store.errors import UnavailableError, UsageError
 
 
@@ -66,6 +66,6 @@ def _write(target: Path, pieces: Iterable[bytes]) -> None:
             Path(name).rename(target)
         finally:
             Path(name).unlink(missing_ok=True)
-        durable.sync_directory(target.parent)
+        atomic_file.sync_directory(target.parent)
     except OSError as fault:
         raise UsageError(f"{target}: cannot be written: {fault.strerror}", code="file-unwritable", hint="choose another place") from None

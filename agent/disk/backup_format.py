@@ -14,7 +14,7 @@ import msgpack
 import msgspec
 
 from agent.disk.key_change import KEY_FILES
-from store.database.rows import Row
+from store.database.export import Row
 from store.database.schema import REVISION
 from store.errors import UsageError
 from store.limits import limit

@@ -4,9 +4,9 @@ import msgspec
 
 from agent.settings.file import Settings
 from store.codes.files import DATABASE_CORRUPT, NOT_A_MEMBER
-from store.database.file import FILE_NAME
+from store.database.sqlite import FILE_NAME
 from store.errors import UnavailableError, UsageError
-from store.replica.members import Member
+from store.replica.auth.members import Member
 
 
 class Birth(msgspec.Struct, frozen=True):

@@ -19,16 +19,16 @@ from gossip.join.client import request_join, request_of
 from gossip.join.messages import JoinCode, JoinReply
 from gossip.join.tokens import JoinToken
 from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys, verify
-from store import durable
+from store import atomic_file
 from store.codes.files import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
-from store.database.file import FILE_NAME, Database, Loaded
+from store.database.sqlite import FILE_NAME, Database, Loaded
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.failpoints import reach
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import Edit, SignedEdit, encode_body, seal
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 from store.replica.replica import Replica
 
 JOIN_TIMEOUT_SECONDS = 15.0
@@ -140,7 +140,7 @@ def _undo(settings: Settings) -> None:
 
 
 def _forget_keys(settings: Settings) -> None:
-    _forget(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", durable.TEMPORARY_SUFFIX)])
+    _forget(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", atomic_file.TEMPORARY_SUFFIX)])
 
 
 def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
@@ -152,7 +152,7 @@ def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
 async def _open_new(settings: Settings) -> Database:
     """Open the database of a node that is being set up. Its lock keeps a second `init` or `join` away from the keys."""
     with contextlib.suppress(OSError):  # Saving the keys reports the error.
-        durable.make_directory(settings.node.keys_dir, 0o700)
+        atomic_file.make_directory(settings.node.keys_dir, 0o700)
     existed = (settings.node.state_dir / FILE_NAME).exists()
     try:
         database = await Database.open(settings.node.state_dir)

@@ -20,11 +20,11 @@ import msgspec
 import structlog
 
 from agent.disk.birth import Birth
-from store import durable
+from store import atomic_file as durable
 from store.codes.files import GUARD_NOT_WRITTEN, GUARD_UNREADABLE
 from store.errors import PathmeshError, UnavailableError
+from store.replica.auth.members import Member
 from store.replica.clocks import ACTOR_BYTES, Vector, dominates, join, meet
-from store.replica.members import Member
 
 FILE_NAME = "guard"
 BLOCK = 64

@@ -4,8 +4,8 @@ from collections.abc import Awaitable, Iterable
 
 from agent.disk.applied_clock import AppliedClock
 from agent.disk.guard import Keeper
-from store.database.file import Database
-from store.replica.base import decode_base
+from store.database.sqlite import Database
+from store.replica.checkpoint import decode_base
 from store.replica.clocks import Dot, Vector
 from store.replica.edits import SignedEdit, decode_edit
 

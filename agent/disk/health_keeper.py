@@ -8,9 +8,9 @@ import structlog
 
 from gossip.engine import Engine
 from gossip.events import Publish
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.errors import PathmeshError
-from store.health.rows import SINCE, encode_stream_in_turns
+from store.health.storage_format import SINCE, encode_stream_in_turns
 from store.health.streams import SMALL_STREAM_BYTES, Head, HealthStream, Held, changed_keys
 
 EVERY_SECONDS = 1.0

@@ -17,11 +17,11 @@ import msgspec
 from agent.disk.birth import Birth
 from agent.disk.guard import Guard
 from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys
-from store import durable
+from store import atomic_file
 from store.codes.files import KEY_MALFORMED, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
 from store.failpoints import reach
-from store.replica.succession import successor_actor
+from store.replica.auth.key_rotation import successor_actor
 
 FILE_NAME = "change.key"
 KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE, FILE_NAME)
@@ -122,6 +122,6 @@ def guarding(guard: Guard, change: KeyChange | None) -> Guard:
 
 def _write(path: Path, content: bytes) -> None:
     try:
-        durable.write(path, content)
+        atomic_file.write(path, content)
     except OSError as fault:
         raise UnavailableError(f"{path}: keys cannot be written: {fault.strerror}", code=KEYS_NOT_WRITTEN) from None

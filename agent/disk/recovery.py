@@ -32,7 +32,7 @@ from agent.disk.restore_swap import finish_if_interrupted
 from agent.disk.start_over import set_aside
 from agent.settings.file import Settings
 from gossip.wire.keys import MESH_FILE, SIGNING_FILE, NodeKeys, verify
-from store import durable
+from store import atomic_file
 from store.codes.cluster import CLONE
 from store.codes.entry import Code
 from store.codes.files import (
@@ -45,15 +45,15 @@ from store.codes.files import (
     KEY_MISSING,
     STATE_DIR,
 )
-from store.codes.trust import KEY_FOREIGN
-from store.database.file import FILE_NAME, Database, Loaded
+from store.codes.revocation import KEY_FOREIGN
+from store.database.sqlite import FILE_NAME, Database, Loaded
 from store.errors import UnavailableError, UsageError
 from store.failpoints import reach
-from store.replica.base import decode_base
+from store.replica.auth.key_rotation import successor_actor
+from store.replica.auth.members import Member, registered
+from store.replica.checkpoint import decode_base
 from store.replica.edits import EditError, decode_edit
-from store.replica.members import Member, registered
 from store.replica.replica import Replica
-from store.replica.succession import successor_actor
 
 FROM_BACKUP = "backup"
 """The fact of a database that came from a backup: when that was made."""
@@ -189,7 +189,7 @@ async def _beside_original(directory: Path, guard: Guard, keys: NodeKeys) -> tup
     if own is None or not await asyncio.to_thread(answers, own.endpoint, keys):
         return ()
     try:
-        durable.write(directory / COPY_MARKER, b"")
+        atomic_file.write(directory / COPY_MARKER, b"")
     except OSError as fault:
         raise UnavailableError(f"{directory / COPY_MARKER}: cannot be written: {fault.strerror}", code=STATE_DIR) from None
     return (Notice(CLONE, f"this node is a clone: it came from a backup of {own.name}, which still runs at {own.endpoint}"),)

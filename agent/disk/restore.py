@@ -20,10 +20,10 @@ from agent.disk.restore_swap import PREPARING, finish, key_files, swap
 from agent.disk.start_over import set_aside
 from agent.settings.file import Settings
 from gossip.wire.keys import NodeKeys
-from store import durable
+from store import atomic_file
 from store.codes.files import ALREADY_RUNNING, DATABASE_CORRUPT, STATE_DIR
-from store.database.file import FILE_NAME, lock_directory
-from store.database.rows import Row, fill
+from store.database.export import Row, fill
+from store.database.sqlite import FILE_NAME, lock_directory
 from store.errors import PathmeshError, UnavailableError, UsageError, one_line
 from store.failpoints import reach
 
@@ -72,7 +72,7 @@ def _prepare(settings: Settings, source: Path, label: Label, keys: dict[str, byt
         opened = asyncio.run(_try_out(replace(settings, node=replace(settings.node, state_dir=new, keys_dir=new)), label, keys))
         chosen, actors = _choose_keys(settings, opened, keys)
         write_guard(new, _guard(settings, opened, actors))
-        durable.make_directory(settings.node.keys_dir, 0o700)  # under its unit the agent could not
+        atomic_file.make_directory(settings.node.keys_dir, 0o700)  # under its unit the agent could not
         reach("restore.prepared")
     except OSError as fault:
         raise UnavailableError(f"{fault.filename or state}: {fault.strerror}; nothing was changed", code=STATE_DIR) from None

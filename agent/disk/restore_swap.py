@@ -15,14 +15,14 @@ from agent.disk import guard
 from agent.disk.backup_format import Label, packed, unpacked
 from agent.disk.key_change import KEY_FILES
 from agent.settings.file import Settings
-from store import durable
+from store import atomic_file
 from store.codes.files import STATE_DIR
-from store.database.file import FILE_NAME, lock_directory
+from store.database.sqlite import FILE_NAME, lock_directory
 from store.errors import UnavailableError, UsageError
 from store.failpoints import reach
 
 DECIDED = "restoring"
-PREPARING = DECIDED + durable.TEMPORARY_SUFFIX
+PREPARING = DECIDED + atomic_file.TEMPORARY_SUFFIX
 KEYS = "keys"
 STAGED_KEYS = "keys.backup"
 """The keys that are to be installed, as a backup without rows. Its checksum shows whether the write was completed."""
@@ -40,13 +40,13 @@ def key_files(directory: Path) -> dict[str, bytes]:
 
 def put_key_files(directory: Path, files: dict[str, bytes]) -> None:
     """Make these the only key files there. Raises OSError."""
-    durable.make_directory(directory, 0o700)
+    atomic_file.make_directory(directory, 0o700)
     directory.chmod(0o700)
     for name in set(KEY_FILES) - files.keys():
-        for leftover in (name, name + durable.TEMPORARY_SUFFIX):
+        for leftover in (name, name + atomic_file.TEMPORARY_SUFFIX):
             (directory / leftover).unlink(missing_ok=True)
     for name, content in files.items():
-        durable.write(directory / name, content)
+        atomic_file.write(directory / name, content)
 
 
 def swap(settings: Settings, label: Label, keys: dict[str, bytes]) -> Path | None:
@@ -90,13 +90,13 @@ def finish_if_interrupted(settings: Settings) -> None:
 
 def _commit(state: Path, label: Label, keys: dict[str, bytes]) -> None:
     (state / PREPARING).rename(state / DECIDED)
-    durable.sync_directory(state)
+    atomic_file.sync_directory(state)
     # A temporary file would leave keys behind after a kill, so this file is written under its final name.
     with os.fdopen(os.open(state / DECIDED / STAGED_KEYS, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(b"".join(packed(label, keys, ())))
         file.flush()
         os.fsync(file.fileno())
-    durable.sync_directory(state / DECIDED)
+    atomic_file.sync_directory(state / DECIDED)
 
 
 def _finish(settings: Settings) -> Path | None:
@@ -109,12 +109,12 @@ def _finish(settings: Settings) -> Path | None:
             put_key_files(settings.node.keys_dir, keys)
         for part in ("-wal", "-shm"):
             (state / f"{FILE_NAME}{part}").unlink(missing_ok=True)
-        durable.write(state / guard.FILE_NAME, (new / guard.FILE_NAME).read_bytes())
+        atomic_file.write(state / guard.FILE_NAME, (new / guard.FILE_NAME).read_bytes())
         (new / STAGED_KEYS).unlink(missing_ok=True)
         reach("restore.half")
         (new / FILE_NAME).replace(state / FILE_NAME)
-        durable.sync_directory(state)
-        durable.sync_directory(new)
+        atomic_file.sync_directory(state)
+        atomic_file.sync_directory(new)
         reach("restore.swapped")
     for folder in (new, state / PREPARING):
         if folder.exists():
@@ -145,13 +145,13 @@ def _keep(settings: Settings) -> Path | None:
             for name in present:
                 (building / name).hardlink_to(state / name)
             put_key_files(building / KEYS, keys)
-            durable.sync_directory(building)
+            atomic_file.sync_directory(building)
         link.symlink_to(Path("..", kept.name))
-        durable.sync_directory(link.parent)
+        atomic_file.sync_directory(link.parent)
     kept = state / link.readlink().name
     if building.exists():
         building.rename(kept)
-        durable.sync_directory(state)
+        atomic_file.sync_directory(state)
     return kept if kept.exists() else None
 
 
@@ -169,10 +169,10 @@ def _undo(settings: Settings) -> bool:
             (state / name).unlink(missing_ok=True)
             if (kept / name).exists():
                 (state / name).hardlink_to(kept / name)
-        durable.sync_directory(state)
+        atomic_file.sync_directory(state)
     if new.exists():
         new.rename(state / PREPARING)  # This step revokes the commit.
-        durable.sync_directory(state)
+        atomic_file.sync_directory(state)
     for folder in filter(None, (state / PREPARING, kept)):
         shutil.rmtree(folder, ignore_errors=True)
     return True

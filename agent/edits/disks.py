@@ -20,7 +20,7 @@ from store.errors import ConflictError, UsageError, listed
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Row
 from store.replica.clocks import Dot
-from store.replica.level import DISK_ACCEPTANCES
+from store.replica.feature_level import DISK_ACCEPTANCES
 
 
 class ConfirmedDisk(NamedTuple):

@@ -16,7 +16,7 @@ from apply.config.model import Model
 from apply.files.render import render, render_diff
 from apply.options.option import Version
 from store.document import OVERRIDES, Document
-from store.replica.level import rendering
+from store.replica.feature_level import rendering
 from store.section_config import apply_digest, config_digest, text_digest
 
 _WHERE = PurePosixPath("/etc/multipath/conf.d")

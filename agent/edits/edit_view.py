@@ -8,15 +8,15 @@ from agent.edits.past import Past, rank
 from agent.picture.cell_view import iso
 from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.maintenance import maintenance_reason
+from store.booleans import who
 from store.document import WWID_PREFIX, Options
 from store.errors import listed
+from store.replica.audit_user import person_of
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, read_member
 from store.replica.clocks import Dot, covers
 from store.replica.edits import LATE, Edit, SignedEdit
-from store.replica.fold import Fold, Sibling, value_stays
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, read_member
-from store.replica.person import person_of
+from store.replica.registers import Fold, Sibling, value_stays
 from store.replica.replica import Replica
-from store.words import who
 
 CONCURRENT_SHOWN = 16
 

@@ -18,15 +18,15 @@ from agent.edits.writer import ConflictOpen, Expected, Writer, Written
 from agent.picture.lun_names import lun_names
 from agent.picture.picture import Picture
 from gossip.engine import Engine
+from store.booleans import bare, who
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Options, in_document
 from store.errors import ConflictError, UsageError
 from store.limits import limit
+from store.replica.audit_user import person_of
+from store.replica.auth.members import MEMBER_PREFIX
 from store.replica.clocks import ACTOR_BYTES, Dot, Vector
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
-from store.replica.members import MEMBER_PREFIX
-from store.replica.person import person_of
 from store.replica.replica import Replica
-from store.words import bare, who
 
 PAGE = 256
 """Edits fetched at a time; after as many keys everything else on this node gets its turn."""

@@ -18,8 +18,8 @@ from typing import NamedTuple
 from store.document import Options
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates, join
 from store.replica.edits import CHANGE, Edit
-from store.replica.fold import Sibling, in_force, replaces, sibling
-from store.replica.level import FIRST
+from store.replica.feature_level import FIRST
+from store.replica.registers import Sibling, in_force, replaces, sibling
 
 
 class Before(NamedTuple):

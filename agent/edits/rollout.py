@@ -13,8 +13,8 @@ from store.document import in_document
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Reporter
+from store.replica.audit_user import person_of
 from store.replica.clocks import Dot, covers
-from store.replica.person import person_of
 
 UNKNOWN, WAITING, COMMITTED, APPLIED, FAILED, NOT_APPLICABLE = "unknown", "waiting", "committed", "applied", "failed", "not-applicable"
 STATES = (FAILED, UNKNOWN, WAITING, COMMITTED, APPLIED, NOT_APPLICABLE)

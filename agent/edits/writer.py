@@ -29,9 +29,9 @@ from gossip.runner import Runner
 from store.codes.cluster import STORAGE_FAILED
 from store.document import OVERRIDES, Changes, Options, in_document, is_config_key
 from store.errors import ConflictError, UnavailableError, UsageError
+from store.replica.auth.members import Role
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
-from store.replica.members import Role
 
 AT_ONCE = 256
 """Sections that are checked on the event loop: it stands still for some 20 ms."""

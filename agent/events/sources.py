@@ -20,13 +20,13 @@ from agent.picture.picture import Picture
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.runner import boottime_ms
+from store.booleans import who
 from store.health.matrix import Reporter
 from store.limits import limit
+from store.replica.audit_user import person_of
+from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.clocks import Actor, Dot
-from store.replica.fold import Fold
-from store.replica.members import MEMBER_PREFIX, MemberState
-from store.replica.person import person_of
-from store.words import who
+from store.replica.registers import Fold
 
 SETTLE_SECONDS = 0.1
 """How long after news the rows are compared."""

@@ -19,12 +19,12 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from store.document import STORAGE_PREFIX
 from store.errors import PathmeshError
+from store.kv import Records
 from store.limits import limit
-from store.records import Records
+from store.replica.auth.members import Role
+from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY
 from store.replica.clocks import Vector
 from store.replica.edits import SignedEdit, decode_edit
-from store.replica.fallen import CONFIRMED_KEY
-from store.replica.members import Role
 
 AGAIN_SECONDS = 10.0
 AT_REST_SECONDS = 60.0

@@ -30,12 +30,12 @@ from apply.reconcile.reconciler import Reconciler
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
-from store.codes.trust import EDITS_FELL
+from store.codes.revocation import EDITS_FELL
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UnavailableError
-from store.records import Records
-from store.replica.fallen import CONFIRMED_KEY
-from store.replica.level import LEVEL_KEY
+from store.kv import Records
+from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY
+from store.replica.feature_level import LEVEL_KEY
 from store.section_config import apply_digest, config_digest, text_digest
 
 CHECK_SECONDS = 60.0

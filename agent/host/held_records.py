@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterable, Mapping
 
-from store.records import Records
+from store.kv import Records
 
 
 class HeldRecords:

@@ -6,7 +6,7 @@ import msgspec
 
 from agent.picture.config_view import ConfigView
 from store.document import Document, differing
-from store.records import Records
+from store.kv import Records
 
 _KIND = "in-effect"
 _DIGEST = "/digest"

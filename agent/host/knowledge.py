@@ -5,10 +5,10 @@ from agent.picture.config_view import ConfigView
 from apply.health.outcome import ApplyError
 from gossip.engine import Engine
 from store.codes.cluster import CONFIG_BEHIND, FROZEN, LEFT, LEVEL_ABOVE
-from store.codes.trust import EDITS_DAMAGED
-from store.replica import level
+from store.codes.revocation import EDITS_DAMAGED
+from store.replica import feature_level
+from store.replica.auth.members import MemberState
 from store.replica.clocks import dominates
-from store.replica.members import MemberState
 
 
 class Knowledge:
@@ -29,8 +29,8 @@ class Knowledge:
         if engine.config_behind:
             message = "the configuration holds edits of a newer version, which this one cannot apply: the host stays as it is"
             return ApplyError(CONFIG_BEHIND, message)
-        if (present := engine.replica.fold.level) > level.LEVEL:
-            message = f"the cluster is at level {present}, this version speaks up to {level.LEVEL}: the host stays as it is"
+        if (present := engine.replica.fold.level) > feature_level.LEVEL:
+            message = f"the cluster is at level {present}, this version speaks up to {feature_level.LEVEL}: the host stays as it is"
             return ApplyError(LEVEL_ABOVE, message)
         if engine.frozen:
             keys = ", ".join(sorted(engine.frozen)[:5])

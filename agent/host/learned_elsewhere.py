@@ -17,8 +17,8 @@ from apply.cells.node_facts import NodeFacts
 from store.health.cells import NODE_FACTS, REMEMBERED_PATHS, Cell, CellView
 from store.health.detail import Detail
 from store.health.streams import ABSENT, HealthStream, Held
+from store.kv import Records
 from store.limits import limit
-from store.records import Records
 
 KEEPERS = 3
 """So many nodes answer: one may be new itself, another may go."""

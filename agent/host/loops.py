@@ -54,7 +54,7 @@ from gossip.events import Publish
 from gossip.runner import Runner
 from store.codes.table import advice
 from store.health.cells import Cell
-from store.records import Records
+from store.kv import Records
 
 
 class Host:

@@ -42,10 +42,10 @@ from gossip.sync.pulse import PUSH_GAP_MS
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed
-from store.records import Records
-from store.replica import level
+from store.kv import Records
+from store.replica import feature_level
+from store.replica.audit_user import person_of
 from store.replica.clocks import parse_dot
-from store.replica.person import person_of
 
 BOOT_SECONDS = 120.0
 """So soon after the host's boot nothing is learned, and nothing that was not there yet is missing: paths come up one by one. Without a
@@ -271,13 +271,13 @@ class PollLoop:
         heard = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
         notes = [*self._checks.notes, *heard, *self._state.more_notes]
         initiators = self._initiators.names if self._initiators is not None else ()
-        grounds = (facts.detail, notes, initiators, self._regained.asking, level.LEVEL)
+        grounds = (facts.detail, notes, initiators, self._regained.asking, feature_level.LEVEL)
         if grounds != self._facts[0]:
             told = facts.read(NodeFacts)
             detail = msgspec.structs.replace(
                 told,
                 notes=[*told.notes, *notes],
-                level=level.LEVEL,
+                level=feature_level.LEVEL,
                 version=__version__,
                 asks_for_paths=self._regained.asking or UNSET,
                 initiators=initiators or UNSET,

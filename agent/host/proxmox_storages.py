@@ -21,8 +21,8 @@ from apply.volumes.proxmox import Sight, fares, is_one, is_wanted, named_lun, ne
 from store.codes.host import STORAGE_CFG_OLD
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, Cell, not_seen
+from store.kv import Records
 from store.limits import limit
-from store.records import Records
 
 _LUNS = "luns"
 _ROOM = 4096

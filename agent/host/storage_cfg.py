@@ -20,7 +20,7 @@ import structlog
 from apply.host.programs import Programs
 from apply.syntax.storage_cfg import BLOCK_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
-from store.records import Records
+from store.kv import Records
 
 EVERY_SECONDS = 10.0
 READ_SECONDS = 5.0

@@ -18,7 +18,7 @@ from store.codes.maps import IO_HANGS, SUSPENDED
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, CellView, LastKnown, last_known
 from store.health.detail import read
 from store.health.matrix import CellState, Row, ShownCell
-from store.replica.person import plain_name
+from store.replica.audit_user import plain_name
 
 _LAST_SECOND = 253_402_300_799
 """The end of the year 9999, the last that this text form can say."""

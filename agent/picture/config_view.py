@@ -15,8 +15,8 @@ from apply.config.shared_models import Build
 from apply.options.problems import Problem
 from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError
-from store.replica.fold import Fold
-from store.replica.level import rendering
+from store.replica.feature_level import rendering
+from store.replica.registers import Fold
 from store.section_config import apply_digest, config_digest, text_digest, write
 
 

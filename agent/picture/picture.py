@@ -38,7 +38,7 @@ from store.errors import UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, STORAGE, CellView
 from store.health.matrix import CellState, Reporter, Row, Sources
 from store.health.streams import Held
-from store.replica.members import MemberState
+from store.replica.auth.members import MemberState
 
 KINDS = tuple(JUDGES)
 AT_ONCE = 256

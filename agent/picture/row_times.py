@@ -14,7 +14,7 @@ from agent.picture.row_versions import Key
 from agent.picture.saving import saving
 from store.errors import PathmeshError
 from store.health.matrix import CellState, RollUp, Row
-from store.records import Records
+from store.kv import Records
 
 KIND = "since"
 SAVE_SECONDS = 15.0

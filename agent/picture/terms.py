@@ -20,7 +20,7 @@ from gossip.engine import Engine
 from gossip.events import Publish
 from store.document import Options
 from store.errors import PathmeshError
-from store.records import Records
+from store.kv import Records
 
 KIND = "terms"
 _MARK = "time"

@@ -14,7 +14,7 @@ from agent.picture.lun_names import lun_names
 from agent.reports.judged import evidence
 from agent.reports.storages import storages_json
 from store.codes.cluster import CATCHING_UP, JOINING, LEFT, NAME_TAKEN, RETIRED
-from store.codes.trust import KEY_REPLACED
+from store.codes.revocation import KEY_REPLACED
 from store.errors import UsageError, listed
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM, STORAGE
 from store.health.matrix import CellState, Reporter, RollUp, Row

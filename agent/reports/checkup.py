@@ -29,9 +29,9 @@ from store.codes.files import (
     STATE_MODE,
 )
 from store.codes.finding import Finding, finding
-from store.database.file import FILE_NAME
+from store.database.sqlite import FILE_NAME
 from store.errors import PathmeshError
-from store.replica.base import decode_base
+from store.replica.checkpoint import decode_base
 from store.replica.clocks import Vector, join
 
 

@@ -34,8 +34,8 @@ from store.codes.settings import RECHECK_WWID_OFF
 from store.codes.table import advice
 from store.errors import PathmeshError, UsageError, listed
 from store.health.cells import GOSSIP_REACH, MULTIPATH_MAP, STORAGE
+from store.replica.auth.key_rotation import successor_actor
 from store.replica.clocks import covers
-from store.replica.succession import successor_actor
 
 LEAST_FREE_BYTES = 256 * 2**20
 _NAMED = 5

@@ -26,11 +26,11 @@ from store.codes.cluster import (
 from store.codes.entry import Code, Severity
 from store.codes.files import CLONED, DATABASE_DAMAGED, DATABASE_LOST, DATABASE_RESTORED, GUARD_MISSING, RESTORED
 from store.codes.finding import Finding, finding
+from store.codes.revocation import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.codes.table import TABLE, advice
-from store.codes.trust import EDITS_DAMAGED, EDITS_FELL, NAMES_ALIKE, NO_ADMIN, SPLIT
 from store.errors import listed
-from store.replica import level
-from store.replica.members import MemberState
+from store.replica import feature_level
+from store.replica.auth.members import MemberState
 
 LOG_SHARE = 0.1
 """From this share of the log's bound on it is worth saying who keeps it from shrinking."""
@@ -149,10 +149,8 @@ def _configuration(node: Node) -> Iterator[Finding]:
     if engine.config_behind:
         yield finding(CONFIG_BEHIND)
     present = engine.replica.fold.level
-    if present > level.LEVEL:
-        message = (
-            f"the cluster is at feature level {present}, this version speaks up to {level.LEVEL}: it does not know all that is written"
-        )
+    if present > feature_level.LEVEL:
+        message = f"the cluster is at feature level {present}, this version speaks up to {feature_level.LEVEL}: it does not know all that is written"
         yield finding(LEVEL_ABOVE, message)
     if engine.frozen:
         message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {_named(engine.frozen)}"

@@ -8,7 +8,7 @@ import tomllib
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from store import durable
+from store import atomic_file
 from store.codes.files import SETTINGS_INVALID
 from store.errors import UnavailableError
 
@@ -34,8 +34,8 @@ def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
             text = _with(file.read_bytes().decode("utf-8-sig") if before else "", table, lines)
             if not values.items() <= tomllib.loads(text).get(table, {}).items():
                 raise ValueError
-            durable.make_directory(file.parent, 0o755)
-            waiting = durable.prepare(file, text.encode(), stat.S_IMODE(before.st_mode) if before else 0o644)
+            atomic_file.make_directory(file.parent, 0o755)
+            waiting = atomic_file.prepare(file, text.encode(), stat.S_IMODE(before.st_mode) if before else 0o644)
             cleanup.callback(waiting.unlink, missing_ok=True)
             if before:
                 os.chown(waiting, before.st_uid, before.st_gid)
@@ -46,7 +46,7 @@ def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
         yield
         try:
             waiting.rename(file)
-            durable.sync_directory(file.parent)
+            atomic_file.sync_directory(file.parent)
         except OSError as error:
             raise refusal(f"{error.strerror}; all else is done") from None
 

@@ -5,7 +5,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path
 from typing import Any, Protocol
 
-from store.words import truth
+from store.booleans import truth
 
 UNIX_PATH_BYTES = 107
 """The longest path that a unix socket can be bound to (`sun_path` is 108 bytes with its NUL)."""

@@ -16,7 +16,7 @@ from store.codes.entry import Severity
 from store.codes.settings import ALL_PORTS, ARRAY_KEEPS_ITS_OWN
 from store.document import DEFAULTS
 from store.errors import listed
-from store.replica.level import SETTINGS_REACH_LUNS
+from store.replica.feature_level import SETTINGS_REACH_LUNS
 
 _BY_ALUA = "as it says by ALUA"
 _PER_LUN = {option.keyword for option in TABLES[Scope.WWID].values()}

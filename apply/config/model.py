@@ -22,7 +22,7 @@ from apply.syntax import overrides as overrides_text
 from store.codes.entry import Severity
 from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Document, Options
 from store.errors import UsageError
-from store.replica.level import FIRST
+from store.replica.feature_level import FIRST
 
 ExpectedPaths = int | Literal["auto", "none"]
 Order = Mapping[str, tuple[int, bytes]]

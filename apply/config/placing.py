@@ -13,7 +13,7 @@ from apply.config.model import Model
 from apply.options.reach import Reach, reach_of
 from apply.syntax.keywords import SYNONYMS
 from apply.syntax.reader import Statement, read
-from store.replica.level import SETTINGS_REACH_LUNS
+from store.replica.feature_level import SETTINGS_REACH_LUNS
 
 
 @dataclass(frozen=True)

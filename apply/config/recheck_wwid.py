@@ -17,7 +17,7 @@ from apply.syntax.same_value import same_value
 from store.codes.entry import Severity
 from store.codes.settings import RECHECK_WWID_DEFAULT
 from store.document import DEFAULTS
-from store.replica.level import RECHECK_WWID
+from store.replica.feature_level import RECHECK_WWID
 
 KEYWORD = "recheck_wwid"
 _OPTION = TABLES[Scope.DEFAULTS]["recheck-wwid"]

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from apply.config.excerpt import excerpt, have_rivals
 from apply.config.model import Model, Order, build
 from store.document import DEFAULTS, WWID_PREFIX, Document, differing
-from store.replica.level import FIRST
+from store.replica.feature_level import FIRST
 
 Build = Callable[[Document, Order], Model]
 """`build`, or what gives the same."""

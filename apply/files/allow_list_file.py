@@ -16,7 +16,7 @@ from typing import TypeVar
 
 from apply.files.allow_list import Addition, AllowList, active_lines
 from apply.host.threads import uninterrupted
-from store import durable
+from store import atomic_file
 from store.codes.host import WRITE_FAILED, WWIDS_READONLY
 from store.errors import UnavailableError
 
@@ -139,7 +139,7 @@ async def _locked(path: Path, wait: float, work: Callable[[int], Result]) -> Res
             async with _lock(path, fd, wait):
                 result = await uninterrupted(work, fd)
             if fresh:
-                await uninterrupted(durable.sync_directory, path.parent)
+                await uninterrupted(atomic_file.sync_directory, path.parent)
             return result
         finally:
             os.close(fd)

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from apply.files.render import NAMES, RenderedFile
-from store import durable
+from store import atomic_file
 from store.codes.host import WRITE_FAILED
 from store.errors import UnavailableError
 
@@ -22,7 +22,7 @@ _HINTS = {
     errno.ENOSPC: "the disk is full",
     errno.EACCES: "the agent has to run as root",
 }
-_TEMPORARY = re.compile(rf"(?:{'|'.join(map(re.escape, NAMES))})(?:\.[0-9])?{re.escape(durable.TEMPORARY_SUFFIX)}")
+_TEMPORARY = re.compile(rf"(?:{'|'.join(map(re.escape, NAMES))})(?:\.[0-9])?{re.escape(atomic_file.TEMPORARY_SUFFIX)}")
 
 Reach = Callable[[str], None]
 
@@ -62,9 +62,9 @@ class DropIns:
         for number, (name, file) in enumerate(dict.fromkeys(files)):
             path, beside = self.conf_dir / name, self.conf_dir / f"{name}.{number}"
             try:
-                durable.make_directory(self.conf_dir, 0o755)
+                atomic_file.make_directory(self.conf_dir, 0o755)
                 linked = _linked(path, beside) if present.get(name) == file else None
-                self._prepared[name, file] = linked or durable.prepare(beside, file.content, file.mode)
+                self._prepared[name, file] = linked or atomic_file.prepare(beside, file.content, file.mode)
             except OSError as error:
                 raise WriteFailed(path, error) from error
 
@@ -72,13 +72,13 @@ class DropIns:
         """Put one file in place atomically; durable before return. Raises WriteFailed naming the path."""
         path = self.conf_dir / name
         try:
-            durable.make_directory(self.conf_dir, 0o755)
+            atomic_file.make_directory(self.conf_dir, 0o755)
             if (prepared := self._prepared.pop((name, wanted), None)) is None:
-                durable.write(path, wanted.content, wanted.mode, before_rename=lambda: reach("apply.install.temporary"))
+                atomic_file.write(path, wanted.content, wanted.mode, before_rename=lambda: reach("apply.install.temporary"))
             else:
                 reach("apply.install.temporary")
                 prepared.rename(path)
-                durable.sync_directory(self.conf_dir)
+                atomic_file.sync_directory(self.conf_dir)
         except OSError as error:
             raise WriteFailed(path, error) from error
         reach("apply.install.renamed")
@@ -88,7 +88,7 @@ class DropIns:
         try:
             (self.conf_dir / name).unlink(missing_ok=True)
             if self.conf_dir.is_dir():
-                durable.sync_directory(self.conf_dir)
+                atomic_file.sync_directory(self.conf_dir)
         except OSError as error:
             raise WriteFailed(self.conf_dir / name, error) from error
 
@@ -117,7 +117,7 @@ class DropIns:
 
 def _linked(path: Path, beside: Path) -> Path | None:
     """A second, temporary name of a file, which takes no room; None if the file system has none to give."""
-    link = beside.with_name(beside.name + durable.TEMPORARY_SUFFIX)
+    link = beside.with_name(beside.name + atomic_file.TEMPORARY_SUFFIX)
     try:
         link.hardlink_to(path)
     except OSError:
@@ -128,15 +128,15 @@ def _linked(path: Path, beside: Path) -> Path | None:
 def _replace_all(directory: Path, files: Mapping[str, RenderedFile]) -> None:
     path = directory
     try:
-        durable.make_directory(directory, 0o700)
+        atomic_file.make_directory(directory, 0o700)
         for name in filter(files.__contains__, NAMES):
             path = directory / name
-            durable.write(path, files[name].content, files[name].mode)
+            atomic_file.write(path, files[name].content, files[name].mode)
         for name in NAMES:
             path = directory / name
             if name not in files:
                 path.unlink(missing_ok=True)
-        durable.sync_directory(directory)
+        atomic_file.sync_directory(directory)
     except OSError as error:
         raise WriteFailed(path, error) from error
 

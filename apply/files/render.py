@@ -33,7 +33,7 @@ from apply.syntax.reader import NOTHING, Statement, read
 from store.codes.entry import Severity
 from store.codes.host import RENDER_UNSUPPORTED_OPTION
 from store.document import DEFAULTS, WWID_PREFIX
-from store.replica.level import TO_ALL_THAT_KNOW
+from store.replica.feature_level import TO_ALL_THAT_KNOW
 
 MAIN = "90-pathmesh.conf"
 OVERRIDES = "95-pathmesh-overrides.conf"

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import msgspec
 
-from store import durable
+from store import atomic_file
 
 KIND = "pathmesh-written-1"
 MAX_BYTES = 8 * 1024 * 1024
@@ -56,10 +56,10 @@ class WrittenRecord:
     def write(self, written: Written) -> None:
         """Replace it, durably; where nothing is ours it goes. Raises OSError."""
         if written.files or written.lines:
-            durable.write(self.path, encode_written(written, self._host()))
+            atomic_file.write(self.path, encode_written(written, self._host()))
         elif self.path.exists():
             self.path.unlink()
-            durable.sync_directory(self.path.parent)
+            atomic_file.sync_directory(self.path.parent)
 
     def _host(self) -> str:
         """A name of this host that does not tell its machine-id, as that page asks for."""

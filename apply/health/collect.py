@@ -35,11 +35,11 @@ from apply.multipathd.facts import Asks, DaemonFacts, Version, facts_cell, host_
 from apply.multipathd.readings import Readings
 from apply.multipathd.topology import clean
 from store.codes.maps import SESSION_WITHOUT_PATH
-from store.database.worker import Worker
 from store.document import beyond
 from store.errors import PathmeshError, listed
 from store.health.cells import Cell
-from store.records import Records
+from store.kv import Records
+from store.worker_thread import Worker
 
 BASELINES = "baseline"
 NON_OPTIMIZED = "non-optimized"

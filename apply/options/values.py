@@ -12,8 +12,8 @@ from typing import Protocol
 from apply.options.expression_tree import ExpressionError
 from apply.options.expressions import read_rule
 from apply.options.problems import shown
+from store.booleans import truth
 from store.section_config import MAX_VALUE_BYTES
-from store.words import truth
 
 NODE_NAME = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?")
 STORAGE_ID = re.compile(r"[a-zA-Z][a-zA-Z0-9._-]*[a-zA-Z0-9]")

@@ -11,7 +11,7 @@ from apply.files.written_record import Written, WrittenRecord
 from apply.health.outcome import ApplyOutcome
 from apply.host.threads import uninterrupted
 from apply.reconcile.journal import CommittedFiles, Journal, Owned, Remembered
-from store.records import Records
+from store.kv import Records
 
 KIND = "apply"
 OWNED = "apply.owned"

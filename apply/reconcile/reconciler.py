@@ -69,7 +69,7 @@ from store.codes.host import (
 )
 from store.errors import PathmeshError
 from store.failpoints import reach as real_reach
-from store.records import Records
+from store.kv import Records
 
 SIDE_EFFECT_SECONDS = 900.0
 """How long the side effects of an apply stay among the notes, unless an admin applies again."""

@@ -13,8 +13,8 @@ from typing import Any
 from apply.simulated.releases import Release
 from store.errors import UsageError
 from store.limits import limit
-from store.text import InvalidText, read_text
 from store.text_bounds import check_length, check_toml_nesting
+from store.text_decoding import InvalidText, read_text
 
 UNDEFINED = "[undef]"
 SECTOR_BYTES = 512

@@ -86,7 +86,7 @@ def tokenise(line: Line) -> list[Token]:
 
 
 def own_words(line: str) -> int:
-    """Where in a line its comment begins: the words that people write as they like (see `store.text`)."""
+    """Where in a line its comment begins: the words that people write as they like (see `store.text_decoding`)."""
     return _end(_SAID, line, 0)
 
 

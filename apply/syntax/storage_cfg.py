@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from apply.options.values import NODE_NAME, STORAGE_ID, split_list
+from store.booleans import truth
 from store.limits import limit
-from store.words import truth
 
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
 """Those of which the data may be on a LUN of this host."""

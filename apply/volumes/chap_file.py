@@ -18,7 +18,7 @@ from typing import NamedTuple
 from apply.options.portals import TARGET_NAME, canonical_portal
 from apply.options.values import split_list
 from store.limits import limit
-from store.text import InvalidText, read_text
+from store.text_decoding import InvalidText, read_text
 
 MOST_BYTES = 255
 """The longest name or password that open-iscsi holds (AUTH_STR_MAX_LEN with its NUL)."""

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from store import durable
+from store import atomic_file
 
 PLACES = ("etc/iscsi", "var/lib/iscsi")
 """Where the records are, below the root: up to Debian 12, and from Debian 13 on. An upgrade may leave both."""
@@ -71,14 +71,14 @@ def put(root: Path, record: Path, values: Mapping[str, str]) -> bool:
     waiting = next(root / place for place in PLACES if record.is_relative_to(root / place)) / _WAITING
     with _one:
         try:
-            durable.write(waiting, after)
+            atomic_file.write(waiting, after)
             with _locked(root) as ours:
                 if not ours or record.read_bytes() != before:
                     return False
                 waiting.replace(record)
         finally:
             waiting.unlink(missing_ok=True)
-    durable.sync_directory(record.parent)
+    atomic_file.sync_directory(record.parent)
     return True
 
 

@@ -16,7 +16,7 @@ from gossip.wire.sockets import Monitor, make_context, resolve, set_dead_peer_op
 from store.codes.files import JOIN_BUSY, JOIN_FAILED, JOIN_TIMEOUT, JOIN_UNREACHABLE
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.limits import limit
-from store.replica.level import LEVEL
+from store.replica.feature_level import LEVEL
 
 BAD_KEY = "join-bad-key"
 

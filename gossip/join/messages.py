@@ -11,9 +11,9 @@ import msgspec
 from gossip.wire.addresses import ENDPOINT_MAX_CHARS, is_curve_key, parse_endpoint
 from store.errors import UsageError
 from store.limits import limit
+from store.replica.auth.members import NODE_NAME, Role
 from store.replica.clocks import ACTOR_BYTES
-from store.replica.level import FIRST
-from store.replica.members import NODE_NAME, Role
+from store.replica.feature_level import FIRST
 
 SECRET_BYTES = 32
 ZAP_DOMAIN = "pathmesh-join"

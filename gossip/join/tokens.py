@@ -17,11 +17,11 @@ import msgspec
 from gossip.join.messages import SECRET_BYTES, Secret, TokenId
 from gossip.join.token_text import NEW_TOKEN, TokenCode, malformed, unwrap, wrap
 from gossip.wire.addresses import ENDPOINT_MAX_CHARS, is_curve_key, parse_endpoint
+from store.booleans import masked
 from store.errors import UsageError
+from store.kv import Records
 from store.limits import limit
-from store.records import Records
-from store.replica.members import Role
-from store.words import masked
+from store.replica.auth.members import Role
 
 RECORD_KIND = "token"
 ID_BYTES = 5

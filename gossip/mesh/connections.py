@@ -10,8 +10,8 @@ from gossip.wire import codec
 from gossip.wire.messages import Hello
 from store.codes.cluster import BAD_PEER, CLONE, VERSION_MISMATCH
 from store.limits import limit
-from store.replica.level import TRUST
-from store.replica.members import Member, MemberState
+from store.replica.auth.members import Member, MemberState
+from store.replica.feature_level import TRUST
 
 EARLY_PROBES = "early-probes"
 """The feature of a node that probes before it suspects, and answers a probe in vain."""

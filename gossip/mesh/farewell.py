@@ -25,14 +25,14 @@ from gossip.mesh.peers import Peer
 from gossip.state import State
 from gossip.wire.codec import portions
 from gossip.wire.messages import Delta, Message
-from store.codes.trust import SPLIT
+from store.codes.revocation import SPLIT
 from store.limits import limit
-from store.replica.authors import proven_end
+from store.replica.auth.authorization import proven_end
+from store.replica.auth.key_rotation import possesses, successor
+from store.replica.auth.members import Ending, Member, MemberState, Role, registered
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import EditError, SignedEdit, decode_edit
-from store.replica.members import Ending, Member, MemberState, Role, registered
 from store.replica.replica import Replica
-from store.replica.succession import possesses, successor
 
 PROOF_EDITS = 64
 """More edits than that are no proof: so many admins would have let each other in."""

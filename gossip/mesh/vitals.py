@@ -11,7 +11,7 @@ from gossip.wire.messages import Alive, Beat, Delta, Ping, Pong, Probe
 from store.health.matrix import Reporter
 from store.health.streams import Merge
 from store.limits import limit
-from store.replica.members import MemberState
+from store.replica.auth.members import MemberState
 
 BEAT_MS = 1_000
 TICK_SLACK_MS = 20

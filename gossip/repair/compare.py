@@ -29,7 +29,7 @@ from gossip.wire.messages import REPAIR_FAN, KeyDot, KeyRange, ListedKey, RangeP
 from store.limits import limit
 from store.replica.clocks import Dot, covers
 from store.replica.edits import EditError, SignedEdit, decode_edit
-from store.replica.fold import replaces
+from store.replica.registers import replaces
 from store.replica.replica import Replica
 
 

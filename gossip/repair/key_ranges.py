@@ -11,7 +11,7 @@ import msgspec
 from gossip.stability import clock_hash
 from gossip.wire.messages import REPAIR_FAN, KeyRange, ListedKey, ListedSibling, RangePart
 from store.limits import limit
-from store.replica.fold import Siblings
+from store.replica.registers import Siblings
 from store.replica.replica import Replica
 
 _canonical = msgspec.msgpack.Encoder(order="deterministic")

@@ -20,15 +20,15 @@ from gossip.sync.intake import Intake
 from gossip.wire.codec import portions
 from gossip.wire.messages import Chunk, Delta, Fetch, Ranges
 from store.codes.cluster import DIVERGED, FROZEN, LATE_EDIT_LOST, LATE_EDITS, SNAPSHOT_REFUSED
-from store.codes.trust import EDITS_MENDED
+from store.codes.revocation import EDITS_MENDED
 from store.errors import listed
 from store.limits import limit
-from store.replica.absorb import LateChange, absorb
-from store.replica.base import encode_base
+from store.replica.checkpoint import encode_base
 from store.replica.clocks import Vector, covers, dominates
 from store.replica.edits import CHANGE, LATE, EditError, SignedEdit
 from store.replica.replica import Replica
 from store.replica.snapshot import Snapshot, SnapshotError, make_snapshot, read_snapshot
+from store.replica.snapshot_merge import LateChange, absorb
 
 LOOK_EVERY_MS = 10_000
 REPAIR_EVERY_MS = 10_000

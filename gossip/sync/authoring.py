@@ -19,14 +19,14 @@ from gossip.sync.shares import crowded, fill, of_members, share
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.files import CLONED, RESTORED
 from store.codes.host import STOPPING
-from store.codes.trust import EDITS_DAMAGED
+from store.codes.revocation import EDITS_DAMAGED
 from store.document import Options, in_document
 from store.limits import limit
-from store.replica.authors import CLUSTER_KEY
+from store.replica.audit_user import body_with
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MemberState, Role
 from store.replica.clocks import ACTOR_BYTES, Actor, Dot, Vector
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, frozen_changes, seal, session_actor
-from store.replica.members import MemberState, Role
-from store.replica.person import body_with
 from store.replica.replica import Replica
 
 

@@ -14,11 +14,11 @@ from gossip.sync.authoring import Authoring, Continuity
 from gossip.sync.early import EarlyEdits
 from gossip.sync.intake import Intake
 from store.codes.cluster import EDITS_IMPOSSIBLE, EDITS_REFUSED, EDITS_VOID, OUTCOME_UNKNOWN, STORAGE_FAILED
-from store.codes.trust import ENDED_WRITES
+from store.codes.revocation import ENDED_WRITES
 from store.errors import listed
 from store.limits import limit
 from store.replica.edits import EditError, SignedEdit
-from store.replica.level import KindIs
+from store.replica.feature_level import KindIs
 
 SPARE_BYTES = 1024
 """Of an edit, for longer numbers in its context, and for which part of a whole it is in its reason."""

@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 from gossip.sync.shares import fill, share_of
 from store.limits import limit
+from store.replica.auth.members import registered
 from store.replica.clocks import Actor, Dot, covers, dominates, join
 from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
-from store.replica.members import registered
 from store.replica.replica import Admission, Replica
 
 BATCH_BYTES = 4 * 1024 * 1024

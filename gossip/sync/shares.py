@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from operator import methodcaller
 
 from store.limits import KIB, limit
+from store.replica.auth.key_rotation import VOTE_BYTES
+from store.replica.auth.members import MEMBER_PREFIX, VOTES, Role, value_size
 from store.replica.edits import RESOLVE, Edit, SignedEdit
-from store.replica.level import TRUST
-from store.replica.members import MEMBER_PREFIX, VOTES, Role, value_size
+from store.replica.feature_level import TRUST
 from store.replica.replica import Replica
-from store.replica.succession import VOTE_BYTES
 
 UNIT_BYTES = 8 * KIB
 SPARE = 8

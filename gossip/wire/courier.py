@@ -11,7 +11,7 @@ from gossip.wire.keys import NodeKeys
 from gossip.wire.link import Link
 from gossip.wire.sockets import make_context
 from gossip.wire.transport import Frames, PeerUp, TransportEvent
-from store.replica.members import Member
+from store.replica.auth.members import Member
 
 
 async def deliver(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:

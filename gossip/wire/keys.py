@@ -18,10 +18,10 @@ from zmq.utils import z85
 from gossip.wire.addresses import is_curve_key
 from gossip.wire.ed25519 import Signer
 from gossip.wire.ed25519 import verify as verify
-from store import durable
+from store import atomic_file
 from store.codes.files import KEY_MALFORMED, KEY_MISMATCH, KEY_MISSING, KEY_MODE, KEY_UNREADABLE, KEYS_NOT_WRITTEN
 from store.errors import UnavailableError, UsageError
-from store.replica.succession import possession, successor_actor
+from store.replica.auth.key_rotation import possession, successor_actor
 
 MESH_FILE = "mesh.key"
 JOIN_FILE = "join.key"
@@ -67,7 +67,8 @@ class NodeKeys:
 
     @classmethod
     def succeeding(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
-        """New keys for the member of this name and actor, and the proof that it holds the mesh key: see `store.replica.succession`."""
+        """New keys for the member of this name and actor, and the proof that it holds the mesh key: see
+        `store.replica.auth.key_rotation`."""
         prover = Signer.generate()
         secret = z85.encode(hashlib.sha512(prover.secret).digest()[:32])  # RFC 8032, 5.1.5
         keys = replace(cls.generate(), mesh_public=zmq.curve_public(secret).decode(), mesh_secret=secret.decode())
@@ -94,9 +95,9 @@ class NodeKeys:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             directory.chmod(0o700)
             for name, content in self.files().items():
-                durable.create(directory / name, content)
+                atomic_file.create(directory / name, content)
                 written.append(directory / name)
-            durable.sync_directory(directory.parent)
+            atomic_file.sync_directory(directory.parent)
         except OSError as error:
             for path in written:
                 with suppress(OSError):

@@ -22,9 +22,9 @@ from gossip.wire.keys import NodeKeys, verify
 from gossip.wire.transport import TransportEvent
 from gossip.wire.zeromq import ZeroMQTransport
 from store.health.cells import MULTIPATH_MAP, Cell
+from store.replica.auth.members import Member, MemberState, Role
 from store.replica.clocks import ACTOR_BYTES
 from store.replica.edits import SignedEdit
-from store.replica.members import Member, MemberState, Role
 from store.replica.replica import Replica
 
 JOIN_SECONDS = 120.0

@@ -14,8 +14,8 @@ from scripts.benchmarks.limit import Limit
 from scripts.benchmarks.rig import PATIENCE_SECONDS, CpuMeter, Entry, Traces, say, scratch
 from scripts.benchmarks.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
-from store.database.file import FILE_NAME
-from store.health.rows import decode_stream
+from store.database.sqlite import FILE_NAME
+from store.health.storage_format import decode_stream
 from store.health.streams import HealthStream
 
 NODES = 10

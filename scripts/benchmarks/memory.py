@@ -31,8 +31,8 @@ from scripts.simulation.world import forge
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Reporter, Sources
 from store.health.streams import Merge, OwnStream
+from store.replica.auth.members import Member, Registry
 from store.replica.edits import Edit, SignedEdit, encode_body, frozen_changes, seal
-from store.replica.members import Member, Registry
 from store.replica.replica import Replica
 
 NODES = 100

@@ -23,7 +23,7 @@ from apply.syntax.reader import read
 from scripts.benchmarks.rig import say, scratch
 from scripts.benchmarks.table import Judged, Row, Target
 from store.health.streams import OwnStream
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 MANY, LARGEST, USUAL = (500, 8), (1024, 16), (100, 4)
 EVERYBODY = frozenset({"n1", "n2", "n3"})

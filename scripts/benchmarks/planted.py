@@ -11,9 +11,9 @@ from gossip.runner import boottime_ms
 from scripts.cluster.nodes import Node
 from scripts.cluster.planting import planting
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.rows import encode_stream
+from store.health.storage_format import encode_stream
 from store.health.streams import OwnStream
-from store.replica.members import Role
+from store.replica.auth.members import Role
 
 
 def plant(node: Node, count: int, wwids: list[str]) -> None:

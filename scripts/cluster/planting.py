@@ -8,10 +8,10 @@ from agent.disk.guard import Guard, write_guard
 from agent.settings.file import Settings
 from gossip.wire.keys import NodeKeys, verify
 from scripts.cluster.nodes import free_ports
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.document import Options
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.edits import Edit, SignedEdit, decode_edit, encode_body, frozen_changes, seal
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.replica import Replica
 
 

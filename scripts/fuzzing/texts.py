@@ -11,7 +11,7 @@ from apply.multipathd.facts import read_facts
 from apply.syntax import lexer, overrides, reader
 from apply.syntax.storage_cfg import read_storage_cfg
 from store import section_config
-from store.text import InvalidText, read_text
+from store.text_decoding import InvalidText, read_text
 
 _CAPTURE = Path(__file__).parents[2] / "tests/data/captures/09_healthy_queue"
 

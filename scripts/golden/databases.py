@@ -4,14 +4,14 @@ from pathlib import Path
 
 from agent.disk.birth import Birth, encode_birth
 from scripts.golden.parts import CLUSTER, Writer, actor, key, member
-from store.database.file import Database, DatabaseRecords
+from store.database.sqlite import Database, DatabaseRecords
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.rows import encode_stream
+from store.health.storage_format import encode_stream
 from store.health.streams import OwnStream
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import encode_base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.checkpoint import encode_base
 from store.replica.edits import LATE, RESOLVE
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 
 EPOCH = (7).to_bytes(8, "big")
 

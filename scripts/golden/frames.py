@@ -32,8 +32,8 @@ from gossip.wire.messages import (
 )
 from scripts.golden.parts import CLUSTER, Writer, actor, member, told
 from scripts.golden.signed import edits, streams
-from store.replica.authors import CLUSTER_KEY
-from store.replica.members import MEMBER_PREFIX, Role, member_value
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 
 SESSION = b"session!"
 HEARD = b"hears-it"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.rows import encode_stream, encode_stream_in_turns
+from store.health.storage_format import encode_stream, encode_stream_in_turns
 from store.health.streams import OwnStream
 
 

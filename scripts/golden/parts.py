@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from gossip.wire.keys import verify
 from store.document import Options
+from store.replica.auth.members import Member, MemberState, Role
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, Edit, SignedEdit, decode_edit, frozen_changes, session_actor
-from store.replica.members import Member, MemberState, Role
 from store.replica.replica import Replica
 
 CLUSTER = "golden"

@@ -7,10 +7,10 @@ import msgspec
 from scripts.golden.parts import CLUSTER, Writer, actor, key, member, told
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.streams import OwnStream, head_body
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot
 from store.replica.edits import LATE, RESOLVE, SignedEdit
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.replica import Replica
 from store.replica.snapshot import make_snapshot
 

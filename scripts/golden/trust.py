@@ -17,14 +17,14 @@ from agent.picture.own_time import Mark, Reading
 from agent.picture.terms import Term
 from gossip.wire.keys import NodeKeys, verify
 from store.document import Options
-from store.records import MemoryRecords
-from store.replica.authors import CLUSTER_KEY
+from store.kv import MemoryRecords
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.key_rotation import succession_value
+from store.replica.auth.members import Member, MemberState, Role, ended_value, member_value
 from store.replica.edits import Edit, SignedEdit, encode_body, frozen_changes, seal
-from store.replica.level import LEVEL_KEY, TRUST, level_value
-from store.replica.members import Member, MemberState, Role, ended_value, member_value
+from store.replica.feature_level import LEVEL_KEY, TRUST, level_value
 from store.replica.replica import Replica
 from store.replica.snapshot import make_snapshot
-from store.replica.succession import succession_value
 
 
 def trust_files() -> Iterator[tuple[str, bytes]]:

@@ -12,7 +12,7 @@ from scripts.cluster.nodes import wait_for
 from scripts.hostlab.machine import Done, Guest, GuestHttp
 from scripts.hostlab.network import Net
 from scripts.hostlab.san import San
-from store.replica.level import LEVEL
+from store.replica.feature_level import LEVEL
 from store.section_config import apply_digest
 
 SOCKET = "/run/pathmesh/pathmesh.sock"

@@ -18,8 +18,8 @@ from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.trace import Trace
 from scripts.simulation.world.world import SMALL, Action, World
-from store.replica.level import FIRST
-from store.replica.members import Role
+from store.replica.auth.members import Role
+from store.replica.feature_level import FIRST
 
 HUGE = 256
 """Above so many nodes a simulated second takes seconds, and things happen faster."""

@@ -12,8 +12,8 @@ from scripts.simulation.world.rotation import Rotation
 from scripts.simulation.world.world import World
 from store.document import Options
 from store.health.matrix import Reporter
+from store.replica.auth.members import Member, Role
 from store.replica.edits import RESOLVE
-from store.replica.members import Member, Role
 
 LUN = "wwid/36005076801810523800000000000000"
 

@@ -8,10 +8,10 @@ from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.sections import KEYS, some_value
 from scripts.simulation.world.world import Action, World
 from store.document import Options
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
 from store.replica.edits import RESOLVE
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 
 MAPS = ("36000", "36001", "36002", "36003")
 STATES = ("healthy", "degraded", "failed", "absent", "missing")

@@ -8,9 +8,9 @@ from store.codes.files import IDENTITY, JOIN, SIMULATED, START
 from store.codes.hints import fill
 from store.codes.host import APPLY, DAEMON, NOTES
 from store.codes.maps import ABSENT, FLAGS, MAPS, UNKNOWN
+from store.codes.revocation import TRUST
 from store.codes.settings import SETTINGS
 from store.codes.storages import PROXMOX, REFUSED, SESSIONS, STORAGES
-from store.codes.trust import TRUST
 
 CHAPTERS = (
     MAPS,

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from sqlalchemy import Connection, Engine, text
 
-from store import durable
+from store import atomic_file
 from store.codes.files import DATABASE_NEWER, DATABASE_OLDER
 from store.database.schema import REVISION
 from store.errors import UnavailableError
@@ -77,4 +77,4 @@ def backup_file(source: Path, target: Path) -> None:
     original.close()
     shutil.copymode(source, temporary)
     temporary.replace(target)
-    durable.sync_directory(target.parent)
+    atomic_file.sync_directory(target.parent)

@@ -10,18 +10,18 @@ from enum import Enum
 import msgspec
 
 from store.limits import limit
-from store.replica.authors import Author, Authors, founder
-from store.replica.base import Base
+from store.replica.auth.authorization import Author, Authors, founder
+from store.replica.auth.members import MEMBER_PREFIX, Ending, Registry, Role, read_registry, registered
+from store.replica.auth.revocation import End
+from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY, unconfirmed
+from store.replica.checkpoint import Base
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates
-from store.replica.collection import Collection, base_of, plan
+from store.replica.compaction import Collection, base_of, plan
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
-from store.replica.fallen import CONFIRMED_KEY, unconfirmed
-from store.replica.fold import Fold, Sibling, replaces, sibling
-from store.replica.level import LEVEL_KEY, KindIs
+from store.replica.feature_level import LEVEL_KEY, KindIs
 from store.replica.log import EditLog
-from store.replica.members import MEMBER_PREFIX, Ending, Registry, Role, read_registry, registered
-from store.replica.refold import live_at
-from store.replica.trust import End
+from store.replica.registers import Fold, Sibling, replaces, sibling
+from store.replica.replay import live_at
 
 
 class Admission(Enum):
@@ -39,11 +39,13 @@ class Replica:
     Invariants: the log holds every edit that the clock covers and the floor does not, each sibling's edit, and the witnesses of who may
     author; log order is a causal order; folding the log anew on the base gives this very state.
 
-    Who an author is (key and role) is judged per edit, from what this very edit has seen: see `store.replica.authors`. An observer's
+    Who an author is (key and role) is judged per edit, from what this very edit has seen: see
+    `store.replica.auth.authorization`. An observer's
     edits are refused. Another author's edit beyond its rights is *void*: it only moves the clock. After `void_edits` of them in its past
     the author's next is refused, and with it all that follow, for they build on it. (Edits of no known kind are void too, and not
-    counted: whether it is a later version's kind is not the same question to every version. See `store.replica.level`.) An edit
-    that *fell* with its author (`store.replica.trust`) counts as little; when an eviction changes which do, their keys are folded anew.
+    counted: whether it is a later version's kind is not the same question to every version. See `store.replica.feature_level`.) An edit
+    that *fell* with its author (`store.replica.auth.revocation`) counts as little; when an eviction changes which do, their keys
+    are folded anew.
     """
 
     def __init__(self, cluster_id: str, verify: Verify, log: Iterable[SignedEdit] = (), base: Base | None = None) -> None:
@@ -107,7 +109,7 @@ class Replica:
 
     @property
     def unconfirmed(self) -> Mapping[Dot, tuple[str, ...]]:
-        """The fallen edits for whose keys hosts keep what they have: see `store.replica.fallen`."""
+        """The fallen edits for whose keys hosts keep what they have: see `store.replica.auth.unconfirmed_revocations`."""
         if self._unconfirmed is None:
             self._unconfirmed = unconfirmed(self._log, self._authors, self._fallen, self.floor)
         return self._unconfirmed

@@ -12,13 +12,13 @@ import msgspec
 
 from store.errors import one_line
 from store.limits import limit
-from store.replica.authors import Author, Authors, founder
-from store.replica.base import Base, decode_base, encode_base
+from store.replica.auth.authorization import Author, Authors, founder
+from store.replica.auth.members import Role
+from store.replica.checkpoint import Base, decode_base, encode_base
 from store.replica.clocks import Actor, Dot, covers, dominates
 from store.replica.edits import Edit, SignedEdit, Verify, decode_edit
-from store.replica.level import KindIs
-from store.replica.members import Role
-from store.replica.refold import write_over
+from store.replica.feature_level import KindIs
+from store.replica.replay import write_over
 from store.replica.replica import Admission, Replica
 
 VERSION = 1

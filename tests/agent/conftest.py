@@ -41,10 +41,10 @@ from scripts.cluster.planting import planting
 from store.document import Options
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
-from store.replica.members import Role
 
 Result = TypeVar("Result")
 

@@ -12,7 +12,7 @@ from agent.picture.maintenance import PREFIX, maintenance_value
 from agent.picture.own_time import Reading
 from agent.picture.terms import Terms
 from gossip.wire.keys import verify
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 from store.replica.edits import decode_edit
 from store.replica.replica import Replica
 from store.replica.snapshot import read_snapshot

@@ -13,7 +13,7 @@ from anyio.to_thread import run_sync
 
 from agent.disk.bootstrap import init
 from agent.main import opened
-from store.database.file import FILE_NAME, Database
+from store.database.sqlite import FILE_NAME, Database
 from store.errors import PathmeshError
 
 pytestmark = pytest.mark.anyio

@@ -14,10 +14,10 @@ import pytest
 import agent
 from scripts.cluster.nodes import Node, NotReached, wait_for
 from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B
-from store.database.file import FILE_NAME
+from store.database.sqlite import FILE_NAME
 from store.failpoints import FAILPOINTS, reach
 from store.limits import limit
-from store.replica.level import LEVEL, rendering
+from store.replica.feature_level import LEVEL, rendering
 from store.section_config import apply_digest
 
 pytestmark = pytest.mark.slow

@@ -57,13 +57,13 @@ from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 from store.document import Options
 from store.health.cells import Cell
 from store.health.matrix import Reporter
-from store.health.rows import decode_stream, encode_stream
+from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
-from store.replica.base import decode_base
+from store.replica.auth.members import Member, Role
+from store.replica.checkpoint import decode_base
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
-from store.replica.members import Member, Role
 from store.replica.replica import Replica
 
 LATENCY_MS = 3

@@ -14,8 +14,8 @@ from gossip.wire.messages import Alive, Digest
 from gossip.wire.transport import MessageReceived
 from store.health.matrix import Reporter
 from store.limits import LIMITS, Limit
+from store.replica.auth.members import MemberState, Role, member_value
 from store.replica.edits import decode_edit
-from store.replica.members import MemberState, Role, member_value
 
 Make = Callable[..., Any]
 

@@ -21,9 +21,9 @@ from store.health.cells import Cell
 from store.health.matrix import Reporter
 from store.health.streams import OwnStream
 from store.limits import limit
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.edits import RESOLVE, decode_edit
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.replica import Replica
 
 Make = Callable[..., Any]
@@ -1340,8 +1340,8 @@ def test_a_node_that_observes_nothing_any_more_stops_its_heart(scribe: Any) -> N
 def test_real_signatures_work_end_to_end(scribe: Any) -> None:
     """One edit and one report between two engines, with the keys that nodes really have."""
     keys = pytest.importorskip("gossip.wire.keys")
+    from store.replica.auth.members import Member
     from store.replica.edits import Edit, encode_body, seal
-    from store.replica.members import Member
 
     pairs = {name: keys.NodeKeys.generate() for name in ("n1", "n2")}
     members = {

@@ -17,7 +17,7 @@ from gossip.wire.messages import Delta, Digest, Place
 from store.health.cells import Cell
 from store.health.streams import CellEntry, Cut, Head, HealthDelta, Held, Merge, OwnStream, hold_foreign, mark
 from store.limits import LIMITS, Limit, limit
-from store.replica.members import MemberState, Registry
+from store.replica.auth.members import MemberState, Registry
 
 NAMES = ("n1", "n2", "n3")
 

@@ -23,7 +23,7 @@ from store.health.cells import Cell
 from store.health.streams import CellEntry, Head, HealthStream, head_body, hold_own, map_hash, mark
 from store.replica import snapshot
 from store.replica.edits import decode_edit, encode_body, seal
-from store.replica.level import KIND_LEVELS
+from store.replica.feature_level import KIND_LEVELS
 from store.replica.replica import Admission, Replica
 
 DIRECTORY = Path(__file__).parents[1] / "data" / "golden"

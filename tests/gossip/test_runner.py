@@ -33,9 +33,9 @@ from gossip.wire.messages import Delta, Digest, Hello, Message, Ping
 from gossip.wire.transport import Frames, MessageReceived, PeerUp
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import Cell
+from store.replica.auth.members import member_value
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
-from store.replica.members import member_value
 from store.replica.replica import Replica
 
 pytestmark = pytest.mark.anyio

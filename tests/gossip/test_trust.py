@@ -6,9 +6,9 @@ from gossip.events import Located
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Moved
 from gossip.wire.transport import MessageReceived
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import ended_value, member_value
-from store.replica.succession import curve_key_of, possession, succession_value, successor_actor
+from store.replica.auth.key_rotation import curve_key_of, possession, succession_value, successor_actor
+from store.replica.auth.members import ended_value, member_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 
 
 def write(w, name, changes):

@@ -13,8 +13,8 @@ from typing import Any
 import msgspec
 import pytest
 
-import store.replica.level
-import store.replica.person
+import store.replica.audit_user
+import store.replica.feature_level
 from gossip.wire import codec
 from gossip.wire.codec import HEADER_BYTES, decode, encode
 from gossip.wire.messages import TYPES, Alive, Declined, Delta, Early, Fetch, Hello, Moved, Probe, Ranges
@@ -22,9 +22,9 @@ from gossip.wire.transport import MessageReceived
 from scripts.golden import frames as golden_frames
 from store.health.matrix import Reporter
 from store.limits import limit
+from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 from store.replica.edits import Edit, decode_edit, encode_body
-from store.replica.level import KIND_LEVELS, LEVEL, LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, Role, member_value
+from store.replica.feature_level import KIND_LEVELS, LEVEL, LEVEL_KEY, level_value
 
 Make = Callable[..., Any]
 MERGE = "merge-9"
@@ -98,7 +98,7 @@ class Tomorrow:
 
     def _rule(self) -> None:
         codec.VERSION_MIN, codec.VERSION_MAX = self.running.speaks
-        store.replica.level.LEVEL = LATER if self.running.kinds else LEVEL
+        store.replica.feature_level.LEVEL = LATER if self.running.kinds else LEVEL
 
     def upgrade(self, name: str, version: Version) -> None:
         """The node runs this version from its next start on."""
@@ -141,9 +141,9 @@ def mixed(world: Make, monkeypatch: pytest.MonkeyPatch) -> Callable[..., tuple[A
             return msgspec.msgpack.encode(msgspec.msgpack.decode(encode_body(edit)) | MORE)
 
         for target, name, value in (
-            (w, "dispatch", dispatched), (w, "start", started), (w, "_transmit", transmitted), (store.replica.person, "encode_body",
+            (w, "dispatch", dispatched), (w, "start", started), (w, "_transmit", transmitted), (store.replica.audit_user, "encode_body",
             encoded),
-            (store.replica.level, "KIND_LEVELS", tomorrow),
+            (store.replica.feature_level, "KIND_LEVELS", tomorrow),
         ):  # fmt: skip
             monkeypatch.setattr(target, name, value)
         for name in list(w.nodes):

@@ -11,8 +11,8 @@ from gossip.wire.transport import MessageReceived
 from scripts.simulation.scenario import LUN, Scenario
 from scripts.simulation.world import forge, seams
 from scripts.simulation.world.observer import Violation
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import ended_value, member_value
+from store.replica.auth.members import ended_value, member_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 
 EARLY, NEXT = {"alias": "early"}, {"alias": "next"}
 

@@ -19,8 +19,8 @@ from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenBook, TokenRecord
 from gossip.wire.keys import NodeKeys
 from store.errors import UsageError
-from store.records import MemoryRecords
-from store.replica.members import Role
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
 
 Patch = pytest.MonkeyPatch
 SEEDS = 8

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 import agent.disk.recovery
-import store.replica.fold
+import store.replica.registers
 from gossip.engine import Engine
 from gossip.events import Accepted, Commit, Send
 from gossip.mesh.liveness import Liveness
@@ -24,10 +24,10 @@ from scripts.simulation.scenario import LUN, Scenario
 from scripts.simulation.world import forge, seams
 from scripts.simulation.world.observer import Violation
 from store.health.streams import HealthStream
+from store.replica.auth.members import MEMBER_PREFIX, member_value
+from store.replica.auth.revocation import End
 from store.replica.clocks import join
-from store.replica.members import MEMBER_PREFIX, member_value
 from store.replica.replica import Replica
-from store.replica.trust import End
 
 Patch = pytest.MonkeyPatch
 SEEDS = 60
@@ -108,24 +108,24 @@ def dot_used_again(patch: Patch) -> None:
 
 def winner_by_wall_clock(patch: Patch) -> None:
     """The last writer wins, by what its clock says."""
-    patch.setattr(store.replica.fold.Sibling, "rank", property(lambda sibling: (sibling.wall, sibling.dot.actor)))
+    patch.setattr(store.replica.registers.Sibling, "rank", property(lambda sibling: (sibling.wall, sibling.dot.actor)))
 
 
 def removal_taken(patch: Patch) -> None:
     """The greatest sibling wins at every level, a removal as well."""
-    patch.setattr(store.replica.fold, "in_force", lambda key, siblings, level: max(siblings, key=lambda s: s.rank, default=None))
+    patch.setattr(store.replica.registers, "in_force", lambda key, siblings, level: max(siblings, key=lambda s: s.rank, default=None))
 
 
 def value_kept_too_soon(patch: Patch) -> None:
     """A value stays in force beside a removal while nodes of the first version take part."""
-    in_force = store.replica.fold.in_force
-    patch.setattr(store.replica.fold, "in_force", lambda key, siblings, level: in_force(key, siblings, 2))
+    in_force = store.replica.registers.in_force
+    patch.setattr(store.replica.registers, "in_force", lambda key, siblings, level: in_force(key, siblings, 2))
 
 
 def concurrent_value_lost(patch: Patch) -> None:
     """A change replaces all siblings, seen or not."""
-    replaces = store.replica.fold.replaces
-    patch.setattr(store.replica.fold, "replaces", lambda edit, key, dot: edit.kind == "change" or replaces(edit, key, dot))
+    replaces = store.replica.registers.replaces
+    patch.setattr(store.replica.registers, "replaces", lambda edit, key, dot: edit.kind == "change" or replaces(edit, key, dot))
 
 
 def zombie_by_time_out(patch: Patch) -> None:
@@ -142,7 +142,7 @@ def zombie_by_time_out(patch: Patch) -> None:
                 admissions = [s for s in replica.edits() if (s.edit.changes.get(key) or {}).get("state") == "joined"]
                 if admissions and not engine._upkeep.busy:
                     replica._authors.endings.pop(member.actor, None)
-                    fold._siblings[key] = (store.replica.fold.sibling(admissions[-1].edit, key),)
+                    fold._siblings[key] = (store.replica.registers.sibling(admissions[-1].edit, key),)
                     replica._reread({name})
 
     patch.setattr(Engine, "_tick", mutant)

@@ -4,16 +4,16 @@ from collections.abc import Iterator
 
 import pytest
 
-import store.replica.authors
+import store.replica.auth.authorization
 from scripts.simulation.faults.traitors import ending
 from scripts.simulation.scenario import LUN, Scenario
 from scripts.simulation.world import forge, seams
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.rotation import Rotation
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.level import LEVEL_KEY, TRUST, level_value
-from store.replica.members import Role, member_value
-from store.replica.trust import End
+from store.replica.auth.members import Role, member_value
+from store.replica.auth.revocation import End
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+from store.replica.feature_level import LEVEL_KEY, TRUST, level_value
 
 A, B = f"{LUN}a", f"{LUN}b"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
@@ -175,6 +175,6 @@ def test_the_invariants_find_an_old_key_that_is_believed(story: Scenario, monkey
 
 
 def test_the_invariants_find_a_registration_without_a_bound(story: Scenario, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(store.replica.authors, "_fits", lambda *args: True)
+    monkeypatch.setattr(store.replica.auth.authorization, "_fits", lambda *args: True)
     with pytest.raises(Violation, match=r"invariant 1 .* member/n3 shows"):
         oversized(story)

@@ -12,7 +12,7 @@ from scripts.simulation.world import seams
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Frame, Link, Shape
 from store.health.matrix import Reporter
-from store.replica.level import LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 
 A, B, C = f"{LUN}a", f"{LUN}b", f"{LUN}c"
 

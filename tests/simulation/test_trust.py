@@ -7,10 +7,10 @@ import pytest
 from scripts.simulation.faults.traitors import ending
 from scripts.simulation.scenario import LUN, Scenario
 from scripts.simulation.world import forge, seams
-from store.codes.trust import SPLIT
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.level import LEVEL_KEY, TRUST, level_value
-from store.replica.members import MEMBER_PREFIX, member_value
+from store.codes.revocation import SPLIT
+from store.replica.auth.members import MEMBER_PREFIX, member_value
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+from store.replica.feature_level import LEVEL_KEY, TRUST, level_value
 
 A, B = f"{LUN}a", f"{LUN}b"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}

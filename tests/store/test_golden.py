@@ -16,14 +16,14 @@ from agent.settings.file import Settings
 from gossip.wire.keys import verify
 from scripts.golden import databases, parts
 from scripts.golden.__main__ import main
-from store.database.file import FILE_NAME, Database, DatabaseRecords, Loaded
 from store.database.schema import REVISION
-from store.health.rows import decode_stream
-from store.replica.base import Base, decode_base, encode_base
+from store.database.sqlite import FILE_NAME, Database, DatabaseRecords, Loaded
+from store.health.storage_format import decode_stream
+from store.replica.auth.members import MemberState, Role
+from store.replica.checkpoint import Base, decode_base, encode_base
 from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
-from store.replica.level import KindIs
-from store.replica.members import MemberState, Role
+from store.replica.feature_level import KindIs
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
 

@@ -25,7 +25,7 @@ from store.section_config import (
     to_document,
     write,
 )
-from store.text import read_text
+from store.text_decoding import read_text
 
 CANONICAL = """\
 defaults: global

@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.text import InvalidText
 from store.text_bounds import check_json_nesting, check_length, check_toml_nesting
+from store.text_decoding import InvalidText
 
 MOST = limit("nesting_depth")
 PUNCTUATION = st.text("[]{}.\"'\\#\n a", max_size=80)

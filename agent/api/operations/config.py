@@ -42,7 +42,7 @@ from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Opti
 from store.errors import UsageError
 from store.limits import limit
 from store.section_config import own_words, parse, to_document
-from store.text import InvalidText
+from store.text_decoding import InvalidText
 
 DEFAULTS_ID = "global"
 

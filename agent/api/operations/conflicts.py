@@ -17,8 +17,8 @@ from agent.picture.lun_names import lun_names
 from apply.options.written import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError
+from store.replica.audit_user import person_of
 from store.replica.clocks import Vector, meet
-from store.replica.person import person_of
 
 
 class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):

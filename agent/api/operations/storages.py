@@ -16,7 +16,7 @@ from apply.config.login_portals import PORTAL_PREFIX
 from apply.options.portals import MOST, canonical_portal
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
-from store.replica.members import Role
+from store.replica.auth.members import Role
 
 Volumes = Annotated[list[Annotated[str, Meta(min_length=1, max_length=512)]], Meta(max_length=256)]
 

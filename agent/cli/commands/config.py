@@ -31,7 +31,7 @@ from agent.cli.writes import (
 )
 from store.errors import PathmeshError, UsageError
 from store.section_config import for_people, own_words
-from store.text import read_text
+from store.text_decoding import read_text
 
 CONFIG = "/v1/config"
 DIFFERS = 1

@@ -30,11 +30,11 @@ from agent.cli.writes import (
     write_options,
 )
 from agent.cli.writes import OVERRIDES as OVERRIDES_PATH
+from store.booleans import bare, who
 from store.document import OVERRIDES, STORAGE_PREFIX, WWID_PREFIX
 from store.errors import PathmeshError
-from store.text import InvalidText
 from store.text_bounds import check_json_nesting
-from store.words import bare, who
+from store.text_decoding import InvalidText
 
 _HEADER = re.compile(r"[a-z][a-z0-9-]*:\s+\S+")
 

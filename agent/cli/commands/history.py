@@ -14,7 +14,7 @@ from agent.cli.console import Console
 from agent.cli.errors import FAILED
 from agent.cli.output import MISSING, Cell, Painted, age_text, aligned, one_line, printable, text_of
 from agent.cli.writes import Write, edit_text, guarding, report, told_first, write_options
-from store.words import who
+from store.booleans import who
 
 HISTORY = "/v1/history"
 ROLLOUT = "/v1/rollout"

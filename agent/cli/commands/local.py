@@ -86,7 +86,7 @@ def _read_token() -> str:
     """All of a pipe or a file; of a terminal as many lines as the token has, or up to an empty one."""
     from agent.cli.writes import interactive
     from gossip.join.token_text import READ_CHARS, is_cut_off
-    from store.text import undecided
+    from store.text_decoding import undecided
 
     try:
         if not interactive():

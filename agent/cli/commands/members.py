@@ -11,8 +11,8 @@ from agent.cli.commands import trust
 from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, short, text_of
 from agent.cli.writes import Duration, Write, check_digest, unless_done, write_options
+from store.booleans import who
 from store.errors import PathmeshError
-from store.words import who
 
 TOKENS = "/v1/members/tokens"
 LEVEL = "/v1/cluster/level"

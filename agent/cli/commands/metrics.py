@@ -7,7 +7,7 @@ import click
 from agent.cli.base import Command, Misuse
 from agent.cli.client import TEXT
 from agent.cli.console import Console
-from store import durable
+from store import atomic_file
 from store.errors import PathmeshError
 
 _DOWN = "# HELP pathmesh_up Whether the agent answered.\n# TYPE pathmesh_up gauge\npathmesh_up 0\n"
@@ -42,7 +42,7 @@ def metrics(console: Console, file: str | None) -> None:
 
 def _write(file: str, text: str) -> None:
     try:
-        durable.write(Path(file), text.encode(), 0o644)
+        atomic_file.write(Path(file), text.encode(), 0o644)
     except OSError as fault:
         hint = "its directory must be there, and this user must be allowed to write in it"
         raise PathmeshError(f"{file}: cannot be written: {fault.strerror}", code="failed", hint=hint) from None

@@ -6,7 +6,7 @@ from apply.options.problems import shown
 from apply.syntax.reader import Statement, read
 from store.errors import UsageError
 from store.limits import limit
-from store.text import InvalidText, Issue
+from store.text_decoding import InvalidText, Issue
 
 _BLOCK = re.compile(r"^(?:[ \t]*multipath(?=[ \t{\r]|$)|wwid:)", re.MULTILINE)
 _WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)

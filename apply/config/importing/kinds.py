@@ -18,7 +18,7 @@ from apply.syntax.keywords import FILE
 from apply.syntax.reader import read
 from apply.syntax.storage_cfg import TYPES as PROXMOX_TYPES
 from store import section_config
-from store.text import OwnWords, remark, settled
+from store.text_decoding import OwnWords, remark, settled
 
 
 class Kind(Enum):
@@ -99,7 +99,7 @@ def _sections_of(rows: list[str]) -> Kind | None:
 def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
     """What a file of that kind brings. Raises UsageError for one that cannot be used, with all that is wrong.
 
-    The text may have bytes in it that are not UTF-8 (see `store.text.undecided`): only the kind tells where its comments are.
+    The text may have bytes in it that are not UTF-8 (see `store.text_decoding.undecided`): only the kind tells where its comments are.
     """
     text = settled(text, _OWN_WORDS.get(kind, remark))
     match kind:

@@ -27,10 +27,10 @@ from apply.syntax.lexer import is_brace, lines, tokenise
 from apply.syntax.overrides import bounded
 from apply.syntax.overrides import check as check_text
 from apply.syntax.reader import Statement, SyntaxFault, parse
+from store.booleans import truth
 from store.codes.entry import Severity
 from store.document import DEFAULTS, OVERRIDES, WWID_PREFIX, Document, Options
 from store.errors import UsageError
-from store.words import truth
 
 FREE_SECTIONS = ("devices", "overrides", "blacklist", "blacklist_exceptions")
 """Sections that become overrides."""

@@ -15,8 +15,8 @@ from store.codes.entry import Severity
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, listed
 from store.section_config import DEFAULTS_ID, MAX_ISSUES, Parsed, Section, parse, to_document
-from store.text import InvalidText, Issue
 from store.text_bounds import check_json_nesting
+from store.text_decoding import InvalidText, Issue
 
 
 @dataclass(frozen=True)

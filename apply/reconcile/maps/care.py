@@ -24,7 +24,7 @@ from apply.reconcile.maps.tables import Act, Owed, act, after_load, after_reconf
 from store.codes.maps import MAP_DIFFERS
 from store.document import differing
 from store.errors import PathmeshError
-from store.records import Records
+from store.kv import Records
 
 KIND = "apply.maps"
 FOLLOWS_AT_ONCE = (0, 9, 5)

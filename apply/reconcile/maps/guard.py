@@ -28,7 +28,7 @@ from apply.reconcile.verify import limited
 from apply.volumes.in_use import InUse
 from store.codes.host import MAP_AT_RISK
 from store.errors import PathmeshError, UnavailableError
-from store.records import Records
+from store.kv import Records
 
 KIND = "apply.reconfigure"
 _KEY = "last"

@@ -8,9 +8,9 @@ from scripts.simulation.checks.oracle import State
 from scripts.simulation.checks.state import StateChecks
 from scripts.simulation.world import seams
 from scripts.simulation.world.machine import Machine
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, decode_edit
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role
 
 
 class BaseChecks(StateChecks):

@@ -6,8 +6,8 @@ from scripts.simulation.checks.books import Books, edit_name, vector
 from scripts.simulation.checks.made import Known
 from scripts.simulation.checks.oracle import LEVEL
 from scripts.simulation.world.machine import Machine
+from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.edits import SignedEdit
-from store.replica.members import MEMBER_PREFIX, MemberState
 
 
 class StateChecks(Books):

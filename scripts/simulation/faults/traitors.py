@@ -10,8 +10,8 @@ from scripts.simulation.world.sections import KEYS, some_value
 from scripts.simulation.world.world import Action, World
 from store.document import Options
 from store.limits import limit
-from store.replica.level import TRUST
-from store.replica.members import MEMBER_PREFIX, Member, Role, ended_value, member_value
+from store.replica.auth.members import MEMBER_PREFIX, Member, Role, ended_value, member_value
+from store.replica.feature_level import TRUST
 
 Changes = Mapping[str, Options | None]
 

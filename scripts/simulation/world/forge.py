@@ -9,10 +9,10 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from store.document import Options
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.key_rotation import curve_key_of, possession, succession_value, successor_actor
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.edits import Edit, SignedEdit, encode_body, frozen_changes, seal, session_actor
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
-from store.replica.succession import curve_key_of, possession, succession_value, successor_actor
 
 CLUSTER = "simulated"
 _BATCH = 64

@@ -8,9 +8,9 @@ from gossip.engine import Engine
 from gossip.events import Alarm, Commit, Event, Rebase, Rejected
 from scripts.simulation.world.disk import Copy, Disk, Guard
 from scripts.simulation.world.network import Frame, Link
+from store.replica.auth.members import Member
 from store.replica.clocks import Dot
-from store.replica.level import TRUST
-from store.replica.members import Member
+from store.replica.feature_level import TRUST
 
 PROTOCOL_LEVEL = TRUST
 """The last feature level that changed the protocol. The simulator runs nothing that later levels change."""

@@ -20,10 +20,10 @@ from scripts.simulation.world.forge import sign, verify
 from store.errors import UsageError
 from store.health.streams import HealthStream
 from store.limits import LIMITS
-from store.replica.base import Base, decode_base, encode_base
+from store.replica.auth.members import Member
+from store.replica.checkpoint import Base, decode_base, encode_base
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit, decode_edit
-from store.replica.members import Member
 from store.replica.replica import Replica
 
 

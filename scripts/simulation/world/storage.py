@@ -8,7 +8,7 @@ from scripts.simulation.world.ground import Ground
 from scripts.simulation.world.machine import Arrived, Machine
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.seams import base_clock
-from store.health.rows import encode_stream
+from store.health.storage_format import encode_stream
 from store.replica.edits import decode_edit
 
 HEALTH_ROWS_MS = 4_000

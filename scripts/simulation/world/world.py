@@ -21,10 +21,10 @@ from scripts.simulation.world.storage import HEALTH_ROWS_MS
 from scripts.simulation.world.trace import Trace
 from store.document import Options
 from store.health.cells import Cell
-from store.health.rows import decode_stream
+from store.health.storage_format import decode_stream
+from store.replica.auth.members import Member, Role
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE
-from store.replica.members import Member, Role
 from store.replica.replica import Replica
 
 SMALL = 32

@@ -10,7 +10,7 @@ import pytest
 from agent.access import name_service
 from agent.access.people import NAME_SECONDS, People, acting_for
 from scripts.cluster.nodes import wait_for
-from store.replica.person import person_of
+from store.replica.audit_user import person_of
 
 
 def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,7 +11,7 @@ from agent.api.routes import ParameterKind, Query
 from agent.disk.bootstrap import init
 from gossip.sync import authoring
 from store.limits import LIMITS, Limit
-from store.replica import level
+from store.replica import feature_level
 from store.replica.edits import EditError
 
 WWID = "3624a9370e92ace0b12e941bf000cb4d5"
@@ -67,7 +67,7 @@ CASES = [
     Case("POST /v1/history/{edit}/revert", "/v1/history/{edit}/revert", {}, "/v1/overrides"),
     Case("PUT /v1/config", "/v1/config", {"sections": [{"type": "wwid", "id": WWID, "options": {}}]}),
     Case("DELETE /v1/members/{name}", "/v1/members/n2", None, None),
-    Case("PUT /v1/cluster/level", "/v1/cluster/level", {"level": level.LEVEL + 1}, None),
+    Case("PUT /v1/cluster/level", "/v1/cluster/level", {"level": feature_level.LEVEL + 1}, None),
     Case("POST /v1/leave", "/v1/leave", {"wait_seconds": 1}, None),
 ]
 
@@ -111,7 +111,7 @@ def test_a_dry_run_says_what_the_write_does(
         {"n1": {f"wwid/{WWID}": {"alias": "start"}}},
         {"n1": {f"wwid/{WWID}": {"alias": "one"}}, "n2": {f"wwid/{WWID}": {"alias": "two"}}},
     )
-    monkeypatch.setattr(level, "LEVEL", level.LEVEL + 1)  # a new cluster is at the highest
+    monkeypatch.setattr(feature_level, "LEVEL", feature_level.LEVEL + 1)  # a new cluster is at the highest
     with live_node(settings) as node:
         at_risk = map_cell(WWID, "failed", usable=1, reasons=("merged-luns", "lun-shrunk"))
         at_risk.detail.update(serials=["A", "B"], path_sizes=[2**29])

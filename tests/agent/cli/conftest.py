@@ -23,7 +23,7 @@ from click.testing import CliRunner, Result
 from agent.cli.root import root
 from agent.edits.lun_changes import lun_changes
 from store import section_config
-from store.text import read_text
+from store.text_decoding import read_text
 
 LUN_A = "3624a9370e92ace0b12e941bf000cb4d5"
 LUN_B = "360014050000000100004000800000000"

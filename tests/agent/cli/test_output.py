@@ -20,7 +20,7 @@ from agent.cli.output import (
     text_of,
     tsv,
 )
-from store.text import visible
+from store.text_decoding import visible
 
 cells = st.text(max_size=12) | st.builds(Painted, st.text(max_size=12), st.sampled_from(["healthy", "failed", "", "?"]))
 

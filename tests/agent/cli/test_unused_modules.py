@@ -16,7 +16,7 @@ assert uvicorn.run and uvicorn.Server is sys.modules["uvicorn"].Server
 
 import asyncio, http.client, importlib.metadata, pathlib
 from html import escape
-from store.database.file import Database
+from store.database.sqlite import Database
 assert (http.client.responses[404], escape("<")) == ("Not Found", "&lt;") and importlib.metadata.version("click")
 
 async def migrate_and_read():

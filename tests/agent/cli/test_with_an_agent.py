@@ -9,7 +9,7 @@ import pytest
 from agent.disk.bootstrap import init
 from apply.cells.node_facts import NodeFacts
 from scripts.cluster.nodes import wait_for
-from store.replica.level import LEVEL
+from store.replica.feature_level import LEVEL
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "3624a9370e92ace0b12e941bf000cb4d6"
 

@@ -9,7 +9,7 @@ import pytest
 
 from agent.cluster.departure import META, Departure
 from store.errors import PathmeshError, UnavailableError
-from store.replica.members import MEMBER_PREFIX, MemberState, Role
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
 
 pytestmark = pytest.mark.anyio
 

@@ -7,8 +7,8 @@ import pytest
 from agent.cluster.levels import Levels
 from store.errors import PathmeshError, UsageError
 from store.health.cells import NODE_FACTS, Cell
-from store.replica import level
-from store.replica.members import Role
+from store.replica import feature_level
+from store.replica.auth.members import Role
 
 pytestmark = pytest.mark.anyio
 
@@ -26,7 +26,7 @@ async def test_a_level_is_raised_when_all_speak_it(memory_cluster: Any, eventual
     cluster = memory_cluster("n1", "n2", "n3")
     first = levels(cluster["n1"])
     assert first.describe()["level"] == 1
-    monkeypatch.setattr(level, "LEVEL", 3)
+    monkeypatch.setattr(feature_level, "LEVEL", 3)
 
     def known(**expected: object) -> bool:
         for node in cluster.nodes.values():
@@ -67,7 +67,7 @@ async def test_what_is_no_level_counts_as_none(memory_cluster: Any, eventually: 
         return bool(cluster["n1"].picture.node_facts("n2"))
 
     await eventually("it is heard", heard)
-    assert levels(cluster["n1"]).spoken() == {"n1": level.LEVEL, "n2": None}
+    assert levels(cluster["n1"]).spoken() == {"n1": feature_level.LEVEL, "n2": None}
 
 
 async def test_only_admins_raise_it(memory_cluster: Any) -> None:

@@ -14,8 +14,8 @@ from gossip.runner import boottime_ms
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys
 from store.errors import PathmeshError, UsageError
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, MemberState, Role
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 
 pytestmark = pytest.mark.anyio
 

@@ -13,7 +13,7 @@ from agent.disk.applied_clock import AppliedClock
 from agent.disk.birth import Birth
 from agent.disk.guard import Guard, Keeper, read_guard
 from store.errors import UnavailableError
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 from store.replica.clocks import Vector, dominates, join, meet
 
 pytestmark = pytest.mark.anyio

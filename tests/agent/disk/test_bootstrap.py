@@ -21,12 +21,12 @@ from gossip.join.client import request_join, request_of
 from gossip.join.messages import JoinRequest
 from gossip.join.tokens import JoinToken
 from gossip.wire.keys import NodeKeys
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.errors import PathmeshError, UnavailableError, UsageError
 from store.failpoints import FAILPOINTS
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.edits import decode_edit
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 
 
 def loaded(settings: Any) -> Any:

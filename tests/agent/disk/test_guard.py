@@ -14,7 +14,7 @@ from agent.disk import guard as module
 from agent.disk.birth import Birth
 from agent.disk.guard import BLOCK, Guard, GuardDamaged, Keeper, decode_guard, encode_guard, read_guard, write_guard
 from store.errors import UnavailableError
-from store.replica.members import Member, MemberState, Role
+from store.replica.auth.members import Member, MemberState, Role
 
 ACTOR, OTHER = b"a" * 16, b"b" * 16
 BIRTH = Birth("n1", ACTOR, "c1", "san")

@@ -12,8 +12,8 @@ from agent.disk.birth import Birth
 from agent.disk.guard import Guard, Keeper, read_guard, write_guard
 from agent.disk.guarded_log import GuardedLog
 from store.errors import UnavailableError
-from store.records import MemoryRecords
-from store.replica.base import Base, encode_base
+from store.kv import MemoryRecords
+from store.replica.checkpoint import Base, encode_base
 from store.replica.clocks import Dot
 
 pytestmark = pytest.mark.anyio

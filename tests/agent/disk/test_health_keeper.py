@@ -14,7 +14,7 @@ from agent.disk.health_keeper import HealthKeeper
 from gossip.events import Publish
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.health.rows import SINCE, decode_stream
+from store.health.storage_format import SINCE, decode_stream
 from store.health.streams import OwnStream
 
 pytestmark = pytest.mark.anyio

@@ -15,7 +15,7 @@ from agent.disk import guard as guard_module
 from agent.disk.bootstrap import init
 from agent.disk.guard import Guard, read_guard, write_guard
 from agent.disk.recovery import OpenedState, open_state
-from store.database.file import FILE_NAME
+from store.database.sqlite import FILE_NAME
 from store.errors import PathmeshError
 
 pytestmark = pytest.mark.anyio

@@ -29,7 +29,7 @@ from agent.settings.file import Settings
 from apply.reconcile import ledger
 from apply.reconcile.maps import care
 from gossip.join import tokens
-from store.database.rows import snapshot
+from store.database.export import snapshot
 from store.errors import PathmeshError
 from store.failpoints import FAILPOINTS
 

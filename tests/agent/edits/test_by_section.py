@@ -20,8 +20,8 @@ from apply.config.sightings import Array, NoHosts, Sighting
 from apply.files.line_diff import Piece, unified
 from store.document import config_keys
 from store.replica.edits import Edit
-from store.replica.fold import Fold
-from store.replica.level import LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, level_value
+from store.replica.registers import Fold
 from store.section_config import config_digest, for_people, write
 
 WWIDS = [*(f"36001405a{n:024x}" for n in range(12)), f"36001405A{0:024x}", "disk", "b\tad"]

@@ -12,9 +12,9 @@ from agent.edits.writer import ConflictOpen, Expected, StaleDigest
 from store.document import OVERRIDES, WWID_PREFIX, is_config_key
 from store.errors import PathmeshError, UsageError
 from store.limits import limit
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import SignedEdit
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 
 pytestmark = pytest.mark.anyio
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from agent.edits.past import Base, Before, Past, Runs, rank
 from store.replica.clocks import Dot, covers, dominates, join, meet
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit
-from store.replica.fold import Fold
+from store.replica.registers import Fold
 from store.replica.replica import Replica
 
 NAMES = ("n0", "n1", "n2")

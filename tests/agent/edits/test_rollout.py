@@ -15,7 +15,7 @@ from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY, Cell
 from store.health.matrix import Reporter
-from store.replica.members import MEMBER_PREFIX, MemberState, member_value
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 
 pytestmark = pytest.mark.anyio
 

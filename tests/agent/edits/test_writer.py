@@ -14,7 +14,7 @@ from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import ConflictError, PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP
 from store.limits import limit
-from store.replica.members import Role
+from store.replica.auth.members import Role
 from store.section_config import config_digest, text_digest
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"

@@ -23,8 +23,8 @@ from store.document import WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Reporter
 from store.limits import limit
-from store.replica.level import LEVEL_KEY, VALUES_STAY, level_value
-from store.replica.members import MEMBER_PREFIX, MemberState, member_value
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
+from store.replica.feature_level import LEVEL_KEY, VALUES_STAY, level_value
 
 pytestmark = pytest.mark.anyio
 

@@ -20,9 +20,9 @@ from apply.config.expected_portals import target_of
 from apply.config.login_portals import PORTAL_PREFIX, Allowed
 from scripts.cluster.planting import planting
 from store.errors import PathmeshError, UnavailableError
-from store.records import MemoryRecords
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.members import Role
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
 
 IQN = "iqn.2001-05.com.example:a"
 ONE, TWO, THREE = (f"127.0.0.{number}:3260" for number in (1, 2, 3))

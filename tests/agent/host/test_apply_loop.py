@@ -10,7 +10,7 @@ from agent.host.state import HostState
 from agent.settings.file import MultipathSettings
 from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.reconcile.backoff import FIRST_SECONDS, LONGEST_SECONDS
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

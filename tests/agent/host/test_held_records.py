@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from agent.host.held_records import HeldRecords
 from agent.host.in_effect import SectionsInEffect
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 NAMES = st.sampled_from("abc")
 FAILS = st.sampled_from(["", "", "before", "after"])

@@ -11,8 +11,8 @@ from agent.host.learned_elsewhere import ASKING_SECONDS, KEEPERS, RegainedPaths,
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.streams import HealthStream, Merge, OwnStream, new_stream
+from store.kv import MemoryRecords
 from store.limits import limit
-from store.records import MemoryRecords
 
 A, B = "3624a9370e92ace0b12e941bf000cb4d5", "360014050000000100004000800000000"
 OLD, NEW = b"o" * 16, b"n" * 16

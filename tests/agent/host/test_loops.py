@@ -13,8 +13,8 @@ from agent.disk.bootstrap import init
 from gossip.engine import Engine
 from scripts.cluster.nodes import wait_for
 from store.health.cells import GOSSIP_REACH, NODE_FACTS
-from store.replica.level import LEVEL
-from store.replica.members import Member, MemberState, Role
+from store.replica.auth.members import Member, MemberState, Role
+from store.replica.feature_level import LEVEL
 
 WWID = "360014050000000100004000800000000"
 OTHER = "360014050000000100004000800000001"

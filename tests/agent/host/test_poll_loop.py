@@ -24,8 +24,8 @@ from store.document import WWID_PREFIX
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, REMEMBERED_PATHS, Cell
 from store.health.matrix import Reporter
-from store.records import MemoryRecords
-from store.replica.members import MemberState, member_value
+from store.kv import MemoryRecords
+from store.replica.auth.members import MemberState, member_value
 
 pytestmark = pytest.mark.anyio
 

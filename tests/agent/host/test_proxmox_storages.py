@@ -16,8 +16,8 @@ from apply.syntax.storage_cfg import ProxmoxStorage
 from apply.volumes.group_health import Known
 from apply.volumes.groups import Device, Report, VolumeGroup
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
+from store.kv import MemoryRecords
 from store.limits import limit
-from store.records import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

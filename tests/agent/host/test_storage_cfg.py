@@ -12,7 +12,7 @@ from agent.host import storage_cfg
 from agent.host.storage_cfg import OLD_AFTER, RECORDS, StorageCfg
 from apply.host.programs import HostPrograms
 from store.errors import UnavailableError
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -4,7 +4,7 @@ from typing import Any
 
 from agent.picture.config_view import ConfigView
 from store.document import OVERRIDES
-from store.replica.level import LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 from store.section_config import apply_digest, config_digest, text_digest
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"

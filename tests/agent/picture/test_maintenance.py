@@ -14,7 +14,7 @@ from agent.picture.maintenance import PREFIX, Maintenance, maintenance_value, re
 from agent.reports.status import node_json
 from store.errors import PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP, Cell
-from store.replica.members import MemberState, Role, member_value
+from store.replica.auth.members import MemberState, Role, member_value
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 times = st.floats(0, 4e9)

@@ -12,7 +12,7 @@ from apply.cells.node_facts import NodeFacts
 from gossip.runner import boottime_ms
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import CellState, Reporter, RollUp
-from store.replica.members import MemberState, member_value
+from store.replica.auth.members import MemberState, member_value
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"

@@ -6,7 +6,7 @@ from agent.picture.cell_view import Since
 from agent.picture.row_times import KIND, RowTimes
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import CellState, Expectation, Row, ShownCell, roll_up
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 STATES = {"h": CellState.HEALTHY, "d": CellState.DEGRADED, "f": CellState.FAILED, "?": CellState.UNKNOWN, "p": CellState.PENDING}
 STORED = {"multipath.map/w": b'["degraded",[1.0,false],["n0"]]'}

@@ -13,7 +13,7 @@ from agent.picture.terms import KIND, Terms
 from gossip.engine import Engine
 from gossip.events import Publish
 from store.errors import UnavailableError
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 KEY = PREFIX + "n1"

@@ -13,7 +13,7 @@ import pytest
 from agent.disk.bootstrap import init
 from agent.disk.guard import read_guard, write_guard
 from agent.reports.checkup import examine
-from store.database.file import FILE_NAME, Database
+from store.database.sqlite import FILE_NAME, Database
 
 
 @pytest.fixture

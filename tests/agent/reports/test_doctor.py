@@ -25,8 +25,8 @@ from gossip.sync.authoring import Continuity
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
-from store.replica.members import MemberState, member_value
+from store.replica.auth.members import MemberState, member_value
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 
 pytestmark = pytest.mark.anyio
 

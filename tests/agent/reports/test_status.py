@@ -14,7 +14,7 @@ from agent.reports.status import node_json, status_body
 from gossip.events import Publish
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Reporter
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 

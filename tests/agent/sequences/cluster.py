@@ -38,9 +38,9 @@ from gossip.join.tokens import TokenBook
 from gossip.runner import Runner, boottime_ms
 from gossip.state import Identity
 from gossip.wire.memory import MemoryTransport, Network
-from store.health.rows import decode_stream, encode_stream
-from store.records import MemoryRecords
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
+from store.health.storage_format import decode_stream, encode_stream
+from store.kv import MemoryRecords
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 from tests.agent.conftest import MemoryLog
 from tests.agent.sequences.truth import LUNS, NODES, PATHS, HostLun, PathState, Truth
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from agent.settings import file as settings
 from store.errors import UnavailableError, UsageError
-from store.replica.members import is_node_name
+from store.replica.auth.members import is_node_name
 
 
 def written(tmp_path: Path, text: str) -> Path:

@@ -31,7 +31,7 @@ from apply.multipathd.facts import DaemonFacts, facts_cell, host_notes, read_fac
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from store.errors import UnavailableError
 from store.health.cells import Cell
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -15,7 +15,7 @@ from apply.health.expected import Acceptance
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve
 from store.health.cells import Cell
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -12,7 +12,7 @@ from apply.health.expected import OFF_HOURS, Acceptance
 from apply.health.nvme import MOST_NAMESPACES, Controller, Namespace, Subsystem
 from apply.multipathd.client import NotInstalled
 from store.health.cells import NVME_SUBSYSTEM, Cell
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

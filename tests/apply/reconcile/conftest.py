@@ -14,7 +14,7 @@ from apply.multipathd.control import Timing
 from apply.reconcile.attempt import Preview
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 FRIENDLY_HOST = 'defaults {\n\tuser_friendly_names "yes"\n\tfind_multipaths "yes"\n}\n'

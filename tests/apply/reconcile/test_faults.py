@@ -32,7 +32,7 @@ from apply.reconcile.ledger import Ledger
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

@@ -26,7 +26,7 @@ from apply.reconcile.ledger import Ledger
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from store.failpoints import FAILPOINTS
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 pytestmark = pytest.mark.anyio

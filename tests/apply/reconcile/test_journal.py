@@ -10,7 +10,7 @@ from apply.files.allow_list import AllowList
 from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.reconcile.journal import Appending, CommittedFiles, Journal, Owned, Remembered, settle, torn
 from apply.reconcile.ledger import KIND, OWNED, Ledger
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 BEFORE = b"# header\n/360hand/\n"
 ROW = Owned(1.0, "d")

@@ -11,7 +11,7 @@ from apply.files.render import MAIN
 from apply.files.written_record import WrittenRecord
 from apply.health.outcome import ApplyState
 from apply.reconcile.ledger import Ledger
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

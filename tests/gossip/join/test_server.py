@@ -19,9 +19,9 @@ from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenBook
 from gossip.wire.keys import NodeKeys
 from store.errors import PathmeshError, UnavailableError, UsageError
-from store.records import MemoryRecords
-from store.replica.level import FIRST
-from store.replica.members import Role
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
+from store.replica.feature_level import FIRST
 
 ANY_PORT = "tcp://127.0.0.1:0"
 SPONSOR, JOINER = NodeKeys.generate(), NodeKeys.generate()

@@ -24,8 +24,8 @@ from gossip.join.tokens import (
     secret_hash,
 )
 from store.errors import UsageError
-from store.records import MemoryRecords
-from store.replica.members import Role
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
 
 KEY = z85.encode(bytes(range(32))).decode()
 ENDPOINTS = ("tcp://192.0.2.1:7947", "tcp://[2001:db8::1]:7947")

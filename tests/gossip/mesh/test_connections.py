@@ -7,9 +7,9 @@ import pytest
 
 from gossip.mesh.connections import FAREWELL_MS
 from store.health.matrix import Reporter
+from store.replica.auth.members import MemberState, member_value
 from store.replica.clocks import covers
 from store.replica.edits import decode_edit
-from store.replica.members import MemberState, member_value
 
 Make = Callable[..., Any]
 

@@ -14,7 +14,7 @@ from gossip.wire.codec import encode
 from gossip.wire.messages import Delta, Hello
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
 from store.limits import limit
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
 
 Make = Callable[..., Any]
 

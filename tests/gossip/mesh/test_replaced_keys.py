@@ -10,9 +10,9 @@ from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello, Moved
 from gossip.wire.transport import Knocked, MessageReceived, PeerUp
 from store.limits import limit
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import Member, member_value
-from store.replica.succession import curve_key_of, possession, replacement_value, succession_value, successor_actor
+from store.replica.auth.key_rotation import curve_key_of, possession, replacement_value, succession_value, successor_actor
+from store.replica.auth.members import Member, member_value
+from store.replica.feature_level import LEVEL_KEY, level_value
 
 
 def write(w: Any, name: str, changes: dict[str, Any]) -> None:

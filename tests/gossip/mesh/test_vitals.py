@@ -27,7 +27,7 @@ from store.health.cells import Cell
 from store.health.matrix import Reporter
 from store.health.streams import OwnStream
 from store.limits import limit
-from store.replica.members import MemberState
+from store.replica.auth.members import MemberState
 
 Make = Callable[..., Any]
 

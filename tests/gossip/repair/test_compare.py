@@ -18,10 +18,10 @@ from gossip.stability import clock_hash
 from gossip.wire import codec
 from gossip.wire.messages import REPAIR_FAN, KeyDot, KeyRange, ListedKey, ListedSibling, RangePart, Ranges
 from store.limits import LIMITS, Limit, limit
+from store.replica.auth.members import Role
 from store.replica.clocks import Dot
 from store.replica.edits import LATE, RESOLVE, SignedEdit
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
-from store.replica.members import Role
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 from store.replica.replica import Replica
 
 THOROUGH = pytest.mark.thorough

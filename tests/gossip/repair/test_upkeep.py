@@ -9,7 +9,7 @@ from gossip.events import Alarm, Rebase, Send
 from gossip.repair.upkeep import CHECK_PAUSE_MS, DISTRUST_MS, LOOK_EVERY_MS, REPAIR_EVERY_MS
 from gossip.stability import clock_hash
 from gossip.wire.messages import Chunk, Digest, Fetch, Ranges
-from store.replica.base import decode_base
+from store.replica.checkpoint import decode_base
 from store.replica.edits import LATE, SignedEdit, decode_edit
 from store.replica.snapshot import make_snapshot
 

@@ -20,9 +20,9 @@ from gossip.wire.messages import Delta, Digest, Ping
 from store.health.cells import Cell
 from store.health.streams import OwnStream
 from store.limits import LIMITS, Limit, limit
+from store.replica.auth.members import MemberState
 from store.replica.clocks import dominates, join
 from store.replica.edits import SignedEdit, decode_edit
-from store.replica.members import MemberState
 
 Make = Callable[..., Any]
 OTHER = b"o" * 32

@@ -13,9 +13,9 @@ from gossip.mesh.connections import MISHEARD_MS
 from gossip.sync.authoring import Continuity
 from store.document import Options
 from store.limits import limit
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.edits import CHANGE, LATE, RESOLVE, EditError, SignedEdit, decode_edit
-from store.replica.members import MEMBER_PREFIX, MemberState, member_value
 from store.replica.replica import Admission
 
 Make = Callable[..., Any]

@@ -9,7 +9,7 @@ from gossip.events import Accepted, Alarm, Commit, CommitFailed, LocalEdit, Reje
 from gossip.sync.authoring import Continuity
 from gossip.wire.messages import Delta
 from store.limits import limit
-from store.replica.members import MemberState
+from store.replica.auth.members import MemberState
 
 Make = Callable[..., Any]
 

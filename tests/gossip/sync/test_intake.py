@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from gossip.sync.intake import BATCH_BYTES, Intake
 from store.limits import limit
+from store.replica.auth.members import Role
 from store.replica.edits import SignedEdit
-from store.replica.members import Role
 from store.replica.replica import Replica
 
 

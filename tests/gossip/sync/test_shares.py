@@ -5,11 +5,11 @@ from functools import partial
 
 import pytest
 
-import store.replica.fold
+import store.replica.registers
 from gossip.sync.intake import Intake
 from gossip.sync.shares import Allowances
 from store.limits import limit
-from store.replica.members import Role, member_value
+from store.replica.auth.members import Role, member_value
 
 
 def give(replica, edits, sender, allowances=None, now=0):
@@ -65,8 +65,8 @@ def test_a_sibling_costs_the_same_beside_many(story, scribe, monkeypatch):
     s, calls = story(o="observer"), Counter()
     replica = s.replica()
     for name in ("_value_hash", "replaces"):
-        real = getattr(store.replica.fold, name)
-        monkeypatch.setattr(store.replica.fold, name, lambda *given, real=real: calls.update("x") or real(*given))
+        real = getattr(store.replica.registers, name)
+        monkeypatch.setattr(store.replica.registers, name, lambda *given, real=real: calls.update("x") or real(*given))
     assert give(replica, flood(s, scribe, 500), "f") == 500 and calls["x"] < 3 * 500
 
 

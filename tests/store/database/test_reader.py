@@ -10,9 +10,9 @@ import pytest
 from sqlalchemy import delete, select
 from sqlalchemy.exc import OperationalError
 
-from store.database.file import FILE_NAME, Database
 from store.database.reader import Reader
 from store.database.schema import events
+from store.database.sqlite import FILE_NAME, Database
 
 pytestmark = pytest.mark.anyio
 FIRST, SECOND = (1, 1.0, b"{}"), (2, 2.0, b"{}")

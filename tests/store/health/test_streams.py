@@ -15,7 +15,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from gossip.wire import codec
 from gossip.wire.messages import Delta
 from store.health.cells import Cell, PackedCell
-from store.health.rows import decode_stream, encode_stream
+from store.health.storage_format import decode_stream, encode_stream
 from store.health.streams import (
     ABSENT,
     DETAIL_DEPTH,

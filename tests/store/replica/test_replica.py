@@ -9,15 +9,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.absorb import absorb
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import Base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Ending, MemberState, Role, member_value
+from store.replica.checkpoint import Base
 from store.replica.clocks import Dot, covers
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
-from store.replica.level import FIRST, LEVEL, LEVEL_KEY, VALUES_STAY, KindIs, level_value
-from store.replica.members import MEMBER_PREFIX, Ending, MemberState, Role, member_value
+from store.replica.feature_level import FIRST, LEVEL, LEVEL_KEY, VALUES_STAY, KindIs, level_value
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import make_snapshot, read_snapshot
+from store.replica.snapshot_merge import absorb
 
 
 def feed(replica: Replica, edits: Sequence[SignedEdit]) -> None:
@@ -192,7 +192,7 @@ def test_a_known_signer_is_not_asked_for_again(scribe: Any) -> None:
 
 
 def test_a_batch_reads_only_the_names_that_it_touches_and_once(scribe: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    from store.replica import members as module
+    from store.replica.auth import members as module
 
     reads: list[str] = []
     original = module.fold_member

@@ -9,11 +9,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from store import limits
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import Base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.checkpoint import Base
 from store.replica.edits import LATE, SignedEdit, decode_edit
-from store.replica.level import LEVEL, LEVEL_KEY, level_value
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
 from store.replica.replica import Replica
 from store.replica.snapshot import Snapshot, SnapshotError, make_snapshot, read_snapshot
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from agent.cluster import levels
-from store.replica.members import MemberState
+from store.replica.auth.members import MemberState
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
 

@@ -19,7 +19,7 @@ from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve
 from store.errors import UnavailableError
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio
 

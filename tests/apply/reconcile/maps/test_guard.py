@@ -16,7 +16,7 @@ from apply.multipathd.control import Daemon, Timing
 from apply.reconcile.maps.guard import RESUME_SECONDS
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import SIDE_EFFECT_SECONDS, Reconciler
-from store.records import MemoryRecords
+from store.kv import MemoryRecords
 from tests.apply.reconcile.hosts import SimulatedHost
 
 pytestmark = pytest.mark.anyio

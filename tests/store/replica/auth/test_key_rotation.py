@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from gossip.wire.keys import NodeKeys, verify
-from store.replica.members import Role
+from store.replica.auth.key_rotation import ballot, curve_key_of, possession, replacement_value, succession_value, successor_actor
+from store.replica.auth.members import Role
 from store.replica.replica import Admission
-from store.replica.succession import ballot, curve_key_of, possession, replacement_value, succession_value, successor_actor
 
 
 def succession(scribe, name, role, seed="new", voters=(), members="", curve=""):

@@ -4,7 +4,7 @@ Pure. Everything is judged from an edit's own past, so every node judges alike, 
 admission (by `(lamport, actor)`) among those that this very edit has seen says. So two sponsors that let one actor in at the same time,
 with different roles, make no two nodes disagree. Actors here are always the *owners* of edits: the ones that members were admitted with.
 
-Whether an edit that its author had a right to still counts is a question of all endings: `store.replica.trust`.
+Whether an edit that its author had a right to still counts is a question of all endings: `store.replica.auth.revocation`.
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,12 +13,23 @@ from typing import NamedTuple
 import msgspec
 
 from store.limits import limit
+from store.replica.auth.key_rotation import VOTE_BYTES, majority, possesses, predecessor, successor, voters, votes_in
+from store.replica.auth.members import (
+    EVICTED,
+    MEMBER_PREFIX,
+    Ending,
+    Member,
+    MemberState,
+    Role,
+    may_author,
+    read_member,
+    registered,
+    value_size,
+)
+from store.replica.auth.revocation import Deed, End, Entrance, Trust
 from store.replica.clocks import Actor, Dot, Vector, covers
 from store.replica.edits import Edit, SignedEdit, Verify
-from store.replica.level import FIRST, KIND_LEVELS, LEVEL_KEY, TRUST, KindIs, judge_kind, read_level
-from store.replica.members import EVICTED, MEMBER_PREFIX, Ending, Member, MemberState, Role, may_author, read_member, registered, value_size
-from store.replica.succession import VOTE_BYTES, majority, possesses, predecessor, successor, voters, votes_in
-from store.replica.trust import Deed, End, Entrance, Trust
+from store.replica.feature_level import FIRST, KIND_LEVELS, LEVEL_KEY, TRUST, KindIs, judge_kind, read_level
 
 CLUSTER_KEY = "cluster/identity"
 
@@ -86,7 +97,7 @@ class Authors:
         return None if author is None else self._entrances.get((actor, author.by))
 
     def deed(self, edit: Edit) -> Deed:
-        """The edit as `store.replica.trust` takes it."""
+        """The edit as `store.replica.auth.revocation` takes it."""
         return Deed(edit.dot, edit.context, self._entrance(edit.owner, edit), self.successor(edit) is not None)
 
     def may(self, edit: Edit) -> bool:

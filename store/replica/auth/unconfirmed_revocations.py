@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 
 from store.document import in_document
-from store.replica.authors import Authors
+from store.replica.auth.authorization import Authors
+from store.replica.auth.members import Role
+from store.replica.auth.revocation import End
 from store.replica.clocks import Dot, Vector, covers
 from store.replica.edits import Edit, decode_edit
 from store.replica.log import EditLog
-from store.replica.members import Role
-from store.replica.trust import End
 
 CONFIRMED_KEY = "cluster/fallen"
 CONFIRMED = {"confirmed": "yes"}

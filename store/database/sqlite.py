@@ -32,18 +32,18 @@ from store.codes.files import (
     DISK_FULL,
     STATE_DIR,
 )
-from store.database.event_bounds import BEGINNING, EventBounds
+from store.database.event_retention import BEGINNING, EventBounds
 from store.database.history import next_position, past, replace_log, retire, write_base
 from store.database.quarantine import set_aside
 from store.database.reader import Reader
 from store.database.schema import base, edits, events, health, history, meta, records
 from store.database.upgrade import bring_up_to_date
-from store.database.wal import lengthen
-from store.database.worker import Worker
+from store.database.wal_preallocate import lengthen
 from store.errors import UnavailableError
 from store.failpoints import reach
 from store.replica.clocks import Dot
 from store.replica.edits import SignedEdit
+from store.worker_thread import Worker
 
 logger = logging.getLogger(__name__)
 
@@ -117,7 +117,7 @@ class Database:
         return await self._run(self._load)
 
     async def make_room(self) -> None:
-        """Make later commits quicker: see `store.database.wal`."""
+        """Make later commits quicker: see `store.database.wal_preallocate`."""
         await self._run(self._make_room)
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:

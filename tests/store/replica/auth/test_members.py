@@ -8,9 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.replica.clocks import Dot
-from store.replica.fold import Fold, Sibling
-from store.replica.members import (
+from store.replica.auth.members import (
     Ending,
     Member,
     MemberState,
@@ -22,6 +20,8 @@ from store.replica.members import (
     read_member,
     read_registry,
 )
+from store.replica.clocks import Dot
+from store.replica.registers import Fold, Sibling
 
 OPTIONS = frozenset({"actor", "curve-key", "signing-key", "endpoint", "role", "state"})
 STATES, ROLES = st.sampled_from(MemberState), st.sampled_from(Role)

@@ -23,7 +23,7 @@ import msgspec
 from store.document import Options, in_document, is_config_key
 from store.replica.clocks import Actor, Dot, Vector, covers, dominates
 from store.replica.edits import CHANGE, Edit
-from store.replica.level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
+from store.replica.feature_level import FIRST, LEVEL_KEY, VALUES_STAY, read_level
 
 
 class Sibling(NamedTuple):

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from store.document import Options
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import decode_base, encode_base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_value
+from store.replica.checkpoint import decode_base, encode_base
 from store.replica.clocks import Dot, Vector, covers, dominates, join, meet
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
-from store.replica.members import MEMBER_PREFIX, MemberState, Role, member_value
 from store.replica.replica import Admission, Replica
 
 KEYS = ("defaults", "storage/san", "wwid/1", "wwid/2")

@@ -1,7 +1,7 @@
 """Which events are kept apart: those that the kinds of the event log call so."""
 
 from agent.events.kinds import KINDS
-from store.database.event_bounds import BEGINNING, FREQUENT_KINDS, is_rare
+from store.database.event_retention import BEGINNING, FREQUENT_KINDS, is_rare
 
 
 def test_the_frequent_kinds_are_kinds_and_all_others_are_rare() -> None:

@@ -15,7 +15,7 @@ import msgspec
 from store.document import Options
 from store.limits import limit
 from store.replica.clocks import ACTOR_BYTES, Actor, Dot
-from store.replica.fold import Fold, Sibling
+from store.replica.registers import Fold, Sibling
 
 MEMBER_PREFIX = "member/"
 EVICTED, SUCCEEDS, CURVE_PROOF, VOTES = "evicted", "succeeds", "curve-proof", "votes"

@@ -5,9 +5,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from store.replica.absorb import LateChange
+from store.replica.audit_user import body_with, person_of
 from store.replica.edits import Edit, EditError, SignedEdit, encode_body, seal
-from store.replica.person import body_with, person_of
+from store.replica.snapshot_merge import LateChange
 
 EDIT = Edit(b"a" * 16, 1, {}, 1, "n1", 0.0, {"defaults": {"a": "b"}})
 BODY = encode_body(EDIT)

@@ -20,9 +20,10 @@ SETTINGS_REACH_LUNS = 2
 TO_ALL_THAT_KNOW = 2
 """From this level on options go to all releases of multipath-tools that know them; before, some releases did not get some of them."""
 VALUES_STAY = 2
-"""From this level on a value stays in force beside a removal, until somebody resolves: see `store.replica.fold.in_force`."""
+"""From this level on a value stays in force beside a removal, until somebody resolves: see `store.replica.registers.in_force`."""
 TRUST = 3
-"""From this level on what ended members write falls (`store.replica.trust`), keys change (`store.replica.succession`), and a member's own
+"""From this level on what ended members write falls (`store.replica.auth.revocation`), keys change
+(`store.replica.auth.key_rotation`), and a member's own
 registration has a size limit."""
 RECHECK_WWID = 4
 """From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures: see `apply.config.recheck_wwid`."""

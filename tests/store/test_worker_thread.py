@@ -4,7 +4,7 @@ import threading
 
 import pytest
 
-from store.database.worker import Worker
+from store.worker_thread import Worker
 
 
 @pytest.mark.anyio

@@ -2,15 +2,15 @@ import shutil
 
 import pytest
 
-from store.database import wal
-from store.database.file import Database
+from store.database import wal_preallocate
+from store.database.sqlite import Database
 
 pytestmark = pytest.mark.anyio
 
 
 @pytest.mark.parametrize("empty", [False, True])
 async def test_commits_do_not_lengthen_the_log_and_survive_a_crash(tmp_path, monkeypatch, empty):
-    monkeypatch.setattr(wal, "SPARE_BYTES", 0)
+    monkeypatch.setattr(wal_preallocate, "SPARE_BYTES", 0)
     database = await Database.open(tmp_path / "a")
     await database.put_meta({"before": b"1"})
     if empty:
@@ -29,8 +29,8 @@ async def test_commits_do_not_lengthen_the_log_and_survive_a_crash(tmp_path, mon
 
 
 def test_a_disk_that_is_nearly_full_keeps_its_room(tmp_path, monkeypatch):
-    monkeypatch.setattr(wal, "SPARE_BYTES", 2**62)
+    monkeypatch.setattr(wal_preallocate, "SPARE_BYTES", 2**62)
     for name in ("db", "db-wal"):
         (tmp_path / name).touch()
-    wal.lengthen(tmp_path / "db")
+    wal_preallocate.lengthen(tmp_path / "db")
     assert (tmp_path / "db-wal").stat().st_size == 0

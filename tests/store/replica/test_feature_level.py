@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from store.replica.auth.members import Role, may_author
 from store.replica.edits import CHANGE, LATE, RESOLVE
-from store.replica.level import FIRST, KIND_LEVELS, LEVEL, LEVEL_KEY, KindIs, judge_kind, level_value, not_speaking, read_level
-from store.replica.members import Role, may_author
+from store.replica.feature_level import FIRST, KIND_LEVELS, LEVEL, LEVEL_KEY, KindIs, judge_kind, level_value, not_speaking, read_level
 
 
 @given(st.integers(1, 999_999))
@@ -48,8 +48,8 @@ def test_all_versions_that_can_tell_judge_a_kind_alike(found: tuple[int, dict[st
 
     def judged(speaks: int) -> KindIs:
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("store.replica.level.LEVEL", speaks)
-            patch.setattr("store.replica.level.KIND_LEVELS", {name: level for name, level in brought.items() if level <= speaks})
+            patch.setattr("store.replica.feature_level.LEVEL", speaks)
+            patch.setattr("store.replica.feature_level.KIND_LEVELS", {name: level for name, level in brought.items() if level <= speaks})
             return judge_kind(kind, written_at)
 
     there = kind in brought and brought[kind] <= written_at

@@ -8,14 +8,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.document import Options
-from store.replica.absorb import Absorbed, LateChange, absorb
-from store.replica.authors import CLUSTER_KEY
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Role, member_value
 from store.replica.clocks import Dot, Vector, covers
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit, decode_edit
-from store.replica.fold import Fold
-from store.replica.members import MEMBER_PREFIX, Role, member_value
+from store.replica.registers import Fold
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import Snapshot, make_snapshot, read_snapshot
+from store.replica.snapshot_merge import Absorbed, LateChange, absorb
 
 KEYS = ("defaults", "wwid/1", "wwid/2", "wwid/3")
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from store.text import InvalidText, argument, comment, has_bytes, read_text, remark, settled, undecided, visible, written_out
+from store.text_decoding import InvalidText, argument, comment, has_bytes, read_text, remark, settled, undecided, visible, written_out
 
 TEXT = "# Köln\nwwid: a\n\n\talias b\n"
 WAYS = {

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from store.document import Options
+from store.replica.auth.members import CURVE_PROOF, EVICTED, MEMBER_PREFIX, SUCCEEDS, VOTES, Member, member_value, read_member
 from store.replica.clocks import ACTOR_BYTES, Actor
 from store.replica.edits import Edit, Verify
-from store.replica.members import CURVE_PROOF, EVICTED, MEMBER_PREFIX, SUCCEEDS, VOTES, Member, member_value, read_member
 
 _PRIME = 2**255 - 19
 _Z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from store.words import bare, masked
+from store.booleans import bare, masked
 
 
 @pytest.mark.parametrize("written", ["9f3a21c0:17", " 9f3a21c0:17\n", "`9f3a21c0:17`,", '"9f3a21c0:17".', "(9f3a21c0:17)"])

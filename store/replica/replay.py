@@ -5,11 +5,11 @@ from collections.abc import Collection
 from functools import lru_cache
 from operator import attrgetter
 
-from store.replica.base import Base
+from store.replica.checkpoint import Base
 from store.replica.clocks import Dot, Vector, covers
 from store.replica.edits import Edit, decode_edit
-from store.replica.fold import replaced
 from store.replica.log import EditLog, LogEntry
+from store.replica.registers import replaced
 
 
 def live_at(clock: Vector, keys: Collection[str], base: Base, log: EditLog, fallen: Collection[Dot]) -> dict[str, list[Edit]]:

@@ -1,6 +1,7 @@
 """Which edits fall because their author was ended, and which endings hold. Pure.
 
-Theory of operation. Whether an edit may be *kept* follows from its own past (`store.replica.authors`) and never changes. Whether it
+Theory of operation. Whether an edit may be *kept* follows from its own past (`store.replica.auth.authorization`) and never
+changes. Whether it
 *counts* follows from all endings that are here, so it may change when an eviction arrives. An edit falls
 
 1. if it has seen an ending of its author;
@@ -11,7 +12,8 @@ Only endings that hold do that, and only those that have seen the level `TRUST`.
 evictions would fell each other in a circle, that of the member with the oldest standing holds. All of it is a function of the set of
 edits, and needs only those that admit and end members, which are kept for ever.
 
-A member that changes its keys goes on as another actor (`store.replica.succession`). Its actors are one *line*: they have one standing,
+A member that changes its keys goes on as another actor (`store.replica.auth.key_rotation`). Its actors are one *line*: they have
+one standing,
 and who retires one of them retires all. Two changes of one key do not fell each other: nothing tells the owner's from a thief's, so they
 stand as a conflict, and what either has seen stays.
 """
@@ -20,8 +22,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from store.replica.auth.members import Member, MemberState
 from store.replica.clocks import Actor, Dot, Vector, covers
-from store.replica.members import Member, MemberState
 
 Seniority = tuple[tuple[int, Dot, Actor], ...]
 """The admissions from the founder down to a member; the smaller is the older. Nobody can make its own older, nor one above its own."""

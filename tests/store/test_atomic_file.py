@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from store import durable
+from store import atomic_file
 
-WRITERS = [durable.write, durable.create]
+WRITERS = [atomic_file.write, atomic_file.create]
 FULL = OSError(28, "No space left on device")
 
 
@@ -40,7 +40,7 @@ def test_all_is_synced_before_the_name_and_the_name_before_the_return(tmp_path: 
 
     monkeypatch.setattr(os, "fsync", synced)
     monkeypatch.setattr(os, "rename", renamed)
-    durable.write(tmp_path / "file", b"12345", before_rename=lambda: seen.append("between"))
+    atomic_file.write(tmp_path / "file", b"12345", before_rename=lambda: seen.append("between"))
     assert seen == ["sync file.tmp 12345", "between", "rename", f"sync {tmp_path.name}"]
 
 
@@ -49,7 +49,7 @@ def test_all_is_synced_before_the_name_and_the_name_before_the_return(tmp_path: 
 def test_a_full_disk_leaves_everything_as_it_was(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, put: Callable[..., None], call: str
 ) -> None:
-    if put is durable.write:
+    if put is atomic_file.write:
         put(tmp_path / "file", b"former")
     before = {path.name: path.read_bytes() for path in tmp_path.iterdir()}
 
@@ -67,9 +67,9 @@ def test_a_created_file_whose_directory_cannot_be_synced_is_taken_back(tmp_path:
     def full(_: Path) -> None:
         raise FULL
 
-    monkeypatch.setattr(durable, "sync_directory", full)
+    monkeypatch.setattr(atomic_file, "sync_directory", full)
     with pytest.raises(OSError, match="No space"):
-        durable.create(tmp_path / "file", b"new")
+        atomic_file.create(tmp_path / "file", b"new")
     assert not list(tmp_path.iterdir())
 
 
@@ -85,7 +85,7 @@ def test_a_file_that_is_created_replaces_nothing(tmp_path: Path, there: str) -> 
             path.symlink_to("nowhere")
     before = path.lstat()
     with pytest.raises(FileExistsError) as caught:
-        durable.create(path, b"new")
+        atomic_file.create(path, b"new")
     assert caught.value.filename == str(path)
     assert path.lstat() == before
     assert list(tmp_path.iterdir()) == [path]
@@ -96,7 +96,7 @@ def test_a_link_is_replaced_and_not_followed(tmp_path: Path) -> None:
     target.write_bytes(b"precious")
     for name in ("file", "file.tmp"):
         (tmp_path / name).symlink_to(target)
-    durable.write(tmp_path / "file", b"new")
+    atomic_file.write(tmp_path / "file", b"new")
     assert target.read_bytes() == b"precious"
     assert not (tmp_path / "file").is_symlink()
 
@@ -110,8 +110,8 @@ def test_what_a_crash_left_is_no_obstacle(tmp_path: Path, put: Callable[..., Non
 
 def test_a_directory_is_made_once_with_those_above_it(tmp_path: Path) -> None:
     directory = tmp_path / "a" / "b"
-    durable.make_directory(directory, 0o700)
+    atomic_file.make_directory(directory, 0o700)
     assert directory.stat().st_mode & 0o777 == 0o700
     directory.chmod(0o750)
-    durable.make_directory(directory, 0o700)
+    atomic_file.make_directory(directory, 0o700)
     assert directory.stat().st_mode & 0o777 == 0o750, "one that is there keeps its mode"

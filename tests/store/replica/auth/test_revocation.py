@@ -6,12 +6,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.absorb import absorb
-from store.replica.fallen import CONFIRMED, CONFIRMED_KEY
-from store.replica.level import LEVEL_KEY, level_value
-from store.replica.members import MemberState, Role, ended_value, member_value
+from store.replica.auth.members import MemberState, Role, ended_value, member_value
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+from store.replica.feature_level import LEVEL_KEY, level_value
 from store.replica.replica import Admission
 from store.replica.snapshot import make_snapshot, read_snapshot
+from store.replica.snapshot_merge import absorb
 
 LUN = "wwid/1"
 GOOD, BAD = {"alias": "good"}, {"alias": "bad"}

@@ -10,9 +10,9 @@ import msgspec
 from msgspec import Meta
 
 from store.errors import one_line
-from store.replica.authors import Author, Authors
+from store.replica.auth.authorization import Author, Authors
+from store.replica.auth.members import Ending
 from store.replica.clocks import ACTOR_BYTES, Dot, covers, dominates
-from store.replica.members import Ending
 
 _VERSION = 1
 _Actor = Annotated[bytes, Meta(min_length=ACTOR_BYTES, max_length=ACTOR_BYTES)]
@@ -24,7 +24,8 @@ class Base(msgspec.Struct, frozen=True):
     """The fold of all edits that `clock` covers.
 
     `floor`: whatever it covers may be gone from the log; all above it is there. `siblings`: the dots of each key's live values (sorted).
-    `authors`, `endings`, `beyond`: see `store.replica.authors`. `voids`: the edits in the log, covered by `clock`, that changed nothing.
+    `authors`, `endings`, `beyond`: see `store.replica.auth.authorization`. `voids`: the edits in the log, covered by `clock`,
+    that changed nothing.
     `displaced`: the values that were live at the floor and were replaced above it; they come back if what replaced them falls.
     """
 

@@ -18,8 +18,8 @@ from sqlalchemy import create_engine, inspect
 
 from store import limits
 from store.database import upgrade
-from store.database.file import FILE_NAME, Database, DatabaseRecords
 from store.database.schema import REVISION, metadata
+from store.database.sqlite import FILE_NAME, Database, DatabaseRecords
 from store.database.upgrade import backup_file
 from store.errors import UnavailableError
 from store.failpoints import FAILPOINTS
@@ -386,7 +386,7 @@ async def test_a_backup_of_a_file_in_use_is_complete(tmp_path: Path, scribe: Any
 CRASH = """
 import asyncio, sys
 from pathlib import Path
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.replica.edits import decode_edit
 
 async def main() -> None:
@@ -520,7 +520,7 @@ async def test_a_rebase_that_fails_leaves_all_as_it_was(tmp_path: Path, scribe: 
 REBASE = """
 import asyncio, sys
 from pathlib import Path
-from store.database.file import Database
+from store.database.sqlite import Database
 from store.replica.edits import decode_edit
 
 async def main() -> None:

@@ -12,7 +12,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from store.document import Options
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit
-from store.replica.fold import Fold, Sibling
+from store.replica.registers import Fold, Sibling
 
 KEYS = ("defaults", "overrides", "storage/san", "wwid/1", "wwid/2", "member/n9")
 STAYING = {"defaults", "storage/san", "wwid/1", "wwid/2"}

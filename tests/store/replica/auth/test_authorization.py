@@ -7,10 +7,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from store.limits import limit
-from store.replica.authors import CLUSTER_KEY, Authors
+from store.replica.auth.authorization import CLUSTER_KEY, Authors
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, SignedEdit, decode_edit
-from store.replica.members import MEMBER_PREFIX, Member, MemberState, Role, member_value
 from store.replica.replica import Admission, Replica
 
 

@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from store.replica.authors import Authors
-from store.replica.base import Base
+from store.replica.auth.authorization import Authors
+from store.replica.checkpoint import Base
 from store.replica.clocks import Dot, Vector, covers, join, meet
-from store.replica.fold import Fold
 from store.replica.log import EditLog, LogEntry
-from store.replica.refold import live_at
+from store.replica.registers import Fold
+from store.replica.replay import live_at
 
 
 class Collection(NamedTuple):

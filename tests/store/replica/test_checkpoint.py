@@ -7,10 +7,10 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from store.replica.authors import CLUSTER_KEY
-from store.replica.base import Base, decode_base, encode_base
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MemberState, Role
+from store.replica.checkpoint import Base, decode_base, encode_base
 from store.replica.clocks import Dot
-from store.replica.members import MemberState, Role
 
 
 def test_a_base_reads_back(scribe: Any) -> None:

@@ -10,14 +10,14 @@ decide. If a section that it changes was deleted meanwhile, and the deletion col
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
+from store.booleans import who
 from store.document import Options
+from store.replica.audit_user import person_of
 from store.replica.clocks import Dot, covers
 from store.replica.edits import Edit, SignedEdit
-from store.replica.fold import replaces
-from store.replica.person import person_of
+from store.replica.registers import replaces
 from store.replica.replica import Admission, Replica
 from store.replica.snapshot import Snapshot
-from store.words import who
 
 
 class LateChange(NamedTuple):

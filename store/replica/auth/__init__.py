@@ -1,0 +1,1 @@
+"""Cluster membership, and the rules for which member may write which key."""
