@@ -53,7 +53,7 @@ from gossip.engine import Engine
 from gossip.events import Alarm, Publish
 from gossip.join.server import JoinServer
 from gossip.join.tokens import TokenBook
-from gossip.recording import Options, Recording, image_of, take_image
+from gossip.recording.recorder import Options, Recording, image_of, take_image
 from gossip.runner import Runner, boottime_ms
 from gossip.state import Identity
 from gossip.wire.keys import verify

@@ -3,7 +3,7 @@
 Theory of operation. Every node holds the whole configuration (a `Replica`) and every node's health (an `Exchange`). What changes here
 is pushed at once; what a push missed is found by the pull: each second this node shows one peer a digest, and the peer answers with what
 is lacking. Nothing is advertised before it is durable: edits go through the intake to a `Commit` effect, and only `Committed` folds them,
-raises the clock and pushes them (but see `gossip.sync.early`).
+raises the clock and pushes them (but see `gossip.sync.pipelined_push`).
 In a small cluster pushed bodies are not forwarded, for everybody gets them from their author; in a large
 one the first receipt of a signed body is handed on before it is committed, which advertises nothing.
 
@@ -20,6 +20,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from gossip.causal_stability import Clocks, Stability
 from gossip.events import (
     Commit,
     CommitFailed,
@@ -35,22 +36,21 @@ from gossip.events import (
     SendRefused,
     Tick,
 )
-from gossip.exchange import Exchange
-from gossip.mesh.connections import Mesh
-from gossip.mesh.farewell import Farewell, Side
-from gossip.mesh.liveness import PAUSE_MS, Liveness
-from gossip.mesh.moves import Moves
-from gossip.mesh.peers import Handlers, Peer, Rotation
-from gossip.mesh.vitals import SPREAD_MS, Vitals
-from gossip.repair.upkeep import Upkeep
-from gossip.stability import Clocks, Stability
+from gossip.health_streams import Exchange
+from gossip.peers.address_changes import Moves
+from gossip.peers.connections import Mesh
+from gossip.peers.failure_detector import PAUSE_MS, Liveness
+from gossip.peers.heartbeats import SPREAD_MS, Vitals
+from gossip.peers.peer import Handlers, Peer, Rotation
+from gossip.peers.retirement_notice import Farewell, Side
+from gossip.repair.maintenance import Upkeep
 from gossip.state import Identity, State
-from gossip.sync.antientropy import AntiEntropy
-from gossip.sync.authoring import Authoring, Continuity
+from gossip.sync.actor_choice import Authoring, Continuity
+from gossip.sync.anti_entropy import AntiEntropy
 from gossip.sync.commits import Commits
-from gossip.sync.intake import Intake
-from gossip.sync.pulse import Pulse
-from gossip.sync.shares import Allowances
+from gossip.sync.health_push import Pulse
+from gossip.sync.holdback_queue import Intake
+from gossip.sync.quotas import Allowances
 from gossip.wire import codec
 from gossip.wire.ed25519 import SIGNATURE_BYTES
 from gossip.wire.messages import Declined, Delta, Digest, Early, Hello, Ping, Pong

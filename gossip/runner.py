@@ -36,7 +36,7 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.recording import Recording
+from gossip.recording.recorder import Recording
 from gossip.wire import codec
 from gossip.wire.messages import SESSION_BYTES
 from gossip.wire.transport import Transport, TransportEvent

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from gossip.causal_stability import Clocks
 from gossip.events import Alarm, Effect, Publish, Send
-from gossip.exchange import Exchange
-from gossip.stability import Clocks
+from gossip.health_streams import Exchange
 from gossip.wire.messages import SESSION_BYTES, Message
 from store.codes.entry import Code
 from store.replica.auth.members import Member

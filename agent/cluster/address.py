@@ -1,4 +1,4 @@
-"""Keeps this node's registration at the address where it is reached; `gossip.mesh.moves` has how peers follow."""
+"""Keeps this node's registration at the address where it is reached; `gossip.peers.address_changes` has how peers follow."""
 
 import asyncio
 

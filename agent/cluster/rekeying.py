@@ -19,11 +19,11 @@ from agent.disk.start_over import join_again
 from agent.edits.writer import Writer
 from agent.settings.file import NodeSettings
 from gossip.engine import Engine
-from gossip.mesh.liveness import Opinion
-from gossip.sync.authoring import Continuity
+from gossip.peers.failure_detector import Opinion
+from gossip.sync.actor_choice import Continuity
 from gossip.wire import codec
 from gossip.wire.addresses import is_curve_key
-from gossip.wire.courier import deliver
+from gossip.wire.key_announce import deliver
 from gossip.wire.keys import NodeKeys, verify
 from gossip.wire.messages import Delta, Hello
 from store.codes.cluster import JOINING

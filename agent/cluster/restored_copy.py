@@ -8,7 +8,7 @@ from agent.disk.recovery import COPY_MARKER, OpenedState, open_state
 from agent.settings.file import Settings
 from gossip.engine import Engine
 from gossip.wire import codec
-from gossip.wire.courier import deliver
+from gossip.wire.key_announce import deliver
 from gossip.wire.keys import NodeKeys
 from gossip.wire.messages import Hello
 from store import atomic_file

@@ -183,7 +183,7 @@ def _is_copy(directory: Path) -> bool:
 
 async def _beside_original(directory: Path, guard: Guard, keys: NodeKeys) -> tuple[Notice, ...]:
     """Mark this node as a copy and return the alarm, if another process answers with its key at its registered address."""
-    from gossip.wire.original import answers
+    from gossip.wire.clone_probe import answers
 
     own = next((member for member in guard.members if member.name == guard.birth.name), None)
     if own is None or not await asyncio.to_thread(answers, own.endpoint, keys):

@@ -38,7 +38,7 @@ from apply.multipathd.readings import Readings
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms, until_mark
-from gossip.sync.pulse import PUSH_GAP_MS
+from gossip.sync.health_push import PUSH_GAP_MS
 from store.codes.maps import NOT_COLLECTED
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from gossip.engine import Engine
-from gossip.mesh.liveness import Opinion
+from gossip.peers.failure_detector import Opinion
 from store.health.cells import GOSSIP_REACH, Cell, CellView
 from store.health.detail import Detail
 
@@ -18,7 +18,7 @@ HEARD_PER_PEER_MS = 3_000
 HEARD_PER_PEER_MOST_MS = 15_000
 """How long a peer may be silent: in a quiet cluster each peer speaks to each other about once per round of pulls.
 
-With many peers a round is long: then one that was not heard directly for a while is asked (gossip/mesh/liveness.py), and answers.
+With many peers a round is long: then one that was not heard directly for a while is asked (gossip/peers/failure_detector.py), and answers.
 """
 MOST_NAMES = 256
 

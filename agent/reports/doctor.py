@@ -13,8 +13,8 @@ from agent.picture.reach import in_words, read_reach
 from agent.picture.skew import MOST_SECONDS
 from agent.reports.judged import judgement
 from apply.config import recheck_wwid
-from gossip.mesh.liveness import Opinion
-from gossip.mesh.peers import LATELY_MS, Peer
+from gossip.peers.failure_detector import Opinion
+from gossip.peers.peer import LATELY_MS, Peer
 from gossip.runner import boottime_ms
 from gossip.wire.addresses import parse_endpoint
 from gossip.wire.sockets import check_file_limit

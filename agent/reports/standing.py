@@ -7,8 +7,8 @@ from agent.disk.start_over import join_again
 from agent.edits.edit_view import short
 from agent.node import Node
 from agent.picture.cell_view import lasting
-from gossip.sync import shares
-from gossip.sync.authoring import Continuity
+from gossip.sync import quotas
+from gossip.sync.actor_choice import Continuity
 from store.codes.cluster import (
     CATCHING_UP,
     CONFIG_BEHIND,
@@ -166,7 +166,7 @@ def _configuration(node: Node) -> Iterator[Finding]:
 def _floor(node: Node) -> Iterator[Finding]:
     """Who keeps the log from shrinking, once that matters: when it is full nothing can be written."""
     engine = node.runner.engine
-    fill = shares.fill(engine.replica)
+    fill = quotas.fill(engine.replica)
     blocked = engine.stability().blocked_by if fill >= LOG_SHARE else ()
     if blocked:
         who = ", ".join(_since(node, name) for name in blocked[:_NAMED])

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from gossip.stability import clock_hash
+from gossip.causal_stability import clock_hash
 from gossip.wire.messages import REPAIR_FAN, KeyRange, ListedKey, ListedSibling, RangePart
 from store.limits import limit
 from store.replica.registers import Siblings

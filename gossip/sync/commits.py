@@ -7,12 +7,12 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from gossip.events import Accepted, Commit, CommitFailed, LocalEdit, Rejected
-from gossip.mesh.connections import Mesh
+from gossip.peers.connections import Mesh
 from gossip.state import State
-from gossip.sync.antientropy import AntiEntropy
-from gossip.sync.authoring import Authoring, Continuity
-from gossip.sync.early import EarlyEdits
-from gossip.sync.intake import Intake
+from gossip.sync.actor_choice import Authoring, Continuity
+from gossip.sync.anti_entropy import AntiEntropy
+from gossip.sync.holdback_queue import Intake
+from gossip.sync.pipelined_push import EarlyEdits
 from store.codes.cluster import EDITS_IMPOSSIBLE, EDITS_REFUSED, EDITS_VOID, OUTCOME_UNKNOWN, STORAGE_FAILED
 from store.codes.revocation import ENDED_WRITES
 from store.errors import listed

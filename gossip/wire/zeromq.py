@@ -12,9 +12,9 @@ from dataclasses import dataclass
 import zmq
 
 from gossip.wire.addresses import parse_endpoint
-from gossip.wire.guard import MeshGuard
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import ZAP_DOMAIN, Link, set_mesh_options
+from gossip.wire.rate_limiter import MeshGuard
 from gossip.wire.sockets import Authenticator, bind_curve_server, make_context, wire_bytes
 from gossip.wire.transport import Frames, MessageReceived, Sink
 from store.limits import limit

@@ -20,7 +20,7 @@ from apply.health.maps.view import HostView
 from apply.multipathd.topology import Map, Path, PathGroup, Topology
 from gossip.engine import Engine
 from gossip.events import Effect, Send
-from gossip.exchange import Exchange, split
+from gossip.health_streams import Exchange, split
 from gossip.state import Identity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest

@@ -6,8 +6,8 @@ from typing import Any
 import msgspec
 from msgspec import inspect
 
+from gossip.causal_stability import clock_hash
 from gossip.repair.key_ranges import KeyIndex
-from gossip.stability import clock_hash
 from gossip.wire import codec
 from gossip.wire.messages import (
     TYPES,

@@ -11,7 +11,7 @@ from pathlib import Path
 from random import Random
 
 from gossip.events import Accepted, Alarm, Commit, Connect, Disconnect, Effect, Event, Publish, Rebase, Rejected, Remake, Send, SetEpoch
-from gossip.recording import Image, RecordingError, load, start
+from gossip.recording.recorder import Image, RecordingError, load, start
 from gossip.wire.keys import verify
 from scripts.simulation.world.trace import LEGEND, Trace, describe
 from store.replica.edits import Verify

@@ -33,11 +33,11 @@ from gossip.events import Connect, Publish, Tick
 from gossip.join.tokens import TokenBook
 from gossip.runner import Runner, boottime_ms
 from gossip.state import Identity
-from gossip.wire.memory import MemoryTransport, Network
 from gossip.wire.transport import TransportEvent
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import free_ports
 from scripts.cluster.planting import planting
+from scripts.simulation.memory_transport import MemoryTransport, Network
 from store.document import Options
 from store.errors import UnavailableError
 from store.health.cells import MULTIPATH_MAP, Cell

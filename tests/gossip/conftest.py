@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from gossip.causal_stability import Clocks
 from gossip.engine import TICK_MS, Engine
 from gossip.events import (
     Accepted,
@@ -39,18 +40,17 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.exchange import Exchange
-from gossip.mesh.connections import EARLY_PROBES, Mesh
-from gossip.mesh.peers import Peer
-from gossip.mesh.vitals import Vitals
-from gossip.repair.upkeep import Upkeep
-from gossip.stability import Clocks
+from gossip.health_streams import Exchange
+from gossip.peers.connections import EARLY_PROBES, Mesh
+from gossip.peers.heartbeats import Vitals
+from gossip.peers.peer import Peer
+from gossip.repair.maintenance import Upkeep
 from gossip.state import Identity, State
-from gossip.sync.antientropy import AntiEntropy
-from gossip.sync.authoring import Authoring
+from gossip.sync.actor_choice import Authoring
+from gossip.sync.anti_entropy import AntiEntropy
 from gossip.sync.commits import Commits
-from gossip.sync.intake import Intake
-from gossip.sync.pulse import Pulse
+from gossip.sync.health_push import Pulse
+from gossip.sync.holdback_queue import Intake
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Message
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from gossip.mesh.connections import MISHEARD_MS
-from gossip.stability import clock_hash
-from gossip.sync.authoring import Continuity
+from gossip.causal_stability import clock_hash
+from gossip.peers.connections import MISHEARD_MS
+from gossip.sync.actor_choice import Continuity
 from gossip.wire import codec
 from gossip.wire.messages import Alive, Digest
 from gossip.wire.transport import MessageReceived

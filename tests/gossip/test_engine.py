@@ -7,11 +7,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from gossip.causal_stability import clock_hash
 from gossip.engine import Engine
 from gossip.events import Alarm, Commit, CommitFailed, Committed, Effect, LocalEdit, LocalSnapshot, Publish, Rejected, Send, Tick
-from gossip.mesh.connections import FAREWELL_MS
-from gossip.mesh.liveness import Opinion
-from gossip.stability import clock_hash
+from gossip.peers.connections import FAREWELL_MS
+from gossip.peers.failure_detector import Opinion
 from gossip.state import Identity
 from gossip.wire import codec
 from gossip.wire.codec import encode

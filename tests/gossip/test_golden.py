@@ -13,7 +13,7 @@ import msgspec
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from gossip.stability import clock_hash
+from gossip.causal_stability import clock_hash
 from gossip.wire import codec
 from gossip.wire.keys import verify
 from gossip.wire.messages import TYPES, Digest, Message, class_name

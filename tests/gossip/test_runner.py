@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from gossip.causal_stability import clock_hash
 from gossip.engine import Engine
 from gossip.events import (
     Alarm,
@@ -24,9 +25,8 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from gossip.recording import Image, Options, Recording, load, take_image
+from gossip.recording.recorder import Image, Options, Recording, load, take_image
 from gossip.runner import Runner, boottime_ms, until_mark
-from gossip.stability import clock_hash
 from gossip.state import Identity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest, Hello, Message, Ping

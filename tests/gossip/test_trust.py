@@ -68,7 +68,7 @@ def test_new_keys_that_are_only_announced_change_no_registration(world):
 
 
 def test_a_member_comes_back_when_its_eviction_has_fallen(world, monkeypatch):
-    monkeypatch.setattr("gossip.mesh.connections.BACK_MS", 30_000)
+    monkeypatch.setattr("gossip.peers.connections.BACK_MS", 30_000)
     w = world(3).settled()
     write(w, "n1", {LEVEL_KEY: level_value(3)})
     w.until(w.converged, 5_000)

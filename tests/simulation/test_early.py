@@ -3,9 +3,9 @@
 import msgspec
 import pytest
 
-from gossip.sync.authoring import Authoring, Continuity
-from gossip.sync.early import EarlyEdits
-from gossip.sync.intake import Intake
+from gossip.sync.actor_choice import Authoring, Continuity
+from gossip.sync.holdback_queue import Intake
+from gossip.sync.pipelined_push import EarlyEdits
 from gossip.wire.messages import Declined, Early
 from gossip.wire.transport import MessageReceived
 from scripts.simulation.scenario import LUN, Scenario

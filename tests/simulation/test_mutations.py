@@ -8,13 +8,13 @@ import pytest
 
 import agent.disk.recovery
 import store.replica.registers
+from gossip.causal_stability import Stability
 from gossip.engine import Engine
 from gossip.events import Accepted, Commit, Send
-from gossip.mesh.liveness import Liveness
-from gossip.repair.upkeep import Upkeep
-from gossip.stability import Stability
-from gossip.sync.antientropy import AntiEntropy
-from gossip.sync.authoring import Authoring
+from gossip.peers.failure_detector import Liveness
+from gossip.repair.maintenance import Upkeep
+from gossip.sync.actor_choice import Authoring
+from gossip.sync.anti_entropy import AntiEntropy
 from gossip.sync.commits import Commits
 from gossip.wire.messages import Digest
 from scripts.simulation.agreement import settle

@@ -7,7 +7,7 @@ import pytest
 
 from gossip.engine import Engine
 from gossip.events import Commit, Committed, Event, LocalEdit, LocalSnapshot, Tick
-from gossip.recording import Options, Recording, take_image
+from gossip.recording.recorder import Options, Recording, take_image
 from gossip.state import Identity
 from scripts.simulation.cli import main
 from scripts.simulation.replay import replay

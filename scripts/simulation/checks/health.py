@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from gossip.events import Publish
-from gossip.mesh.vitals import STALE_MS
+from gossip.peers.heartbeats import STALE_MS
 from gossip.wire.messages import Delta
 from scripts.simulation.checks.sometimes import glance
 from scripts.simulation.world.machine import Machine

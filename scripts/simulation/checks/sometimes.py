@@ -61,7 +61,7 @@ ALL = tuple(sorted({*FROM_COUNTERS.values(), *FROM_ALARMS.values(), *OBSERVED}))
 ELSEWHERE = {
     "guest": "only in clusters beyond a full mesh",
     "clone passive": "all peers must reach the copy, for seconds: tests/simulation has the story",
-    "keys frozen": "damage on a disk is found by its signature first: tests/gossip/repair/test_compare.py",
+    "keys frozen": "damage on a disk is found by its signature first: tests/gossip/repair/test_divergence.py",
     "config behind": "all nodes here are of one version: tests/gossip/test_versions.py",
 }
 """What random runs of a small cluster never come to, and why."""

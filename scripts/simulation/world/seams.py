@@ -7,7 +7,7 @@ from random import Random
 
 import msgspec
 
-import gossip.repair.upkeep
+import gossip.repair.maintenance
 from agent.disk import recovery
 from agent.disk.birth import Birth
 from gossip.engine import Engine
@@ -107,13 +107,13 @@ def flip(engine: Engine, bit: int) -> None:
 @contextmanager
 def tightened(bounds: Mapping[str, int], *, look_ms: int | None = None) -> Iterator[None]:
     """Limits of the product at other values, so that a small run meets them; `look_ms` is how often it looks for edits to collect."""
-    before, every = dict(LIMITS), gossip.repair.upkeep.LOOK_EVERY_MS
+    before, every = dict(LIMITS), gossip.repair.maintenance.LOOK_EVERY_MS
     for name, value in bounds.items():
         old = LIMITS[name]
         LIMITS[name] = type(old)(value, old.unit, old.reason, old.effect, old.counter)
-    gossip.repair.upkeep.LOOK_EVERY_MS = every if look_ms is None else look_ms
+    gossip.repair.maintenance.LOOK_EVERY_MS = every if look_ms is None else look_ms
     try:
         yield
     finally:
         LIMITS.update(before)
-        gossip.repair.upkeep.LOOK_EVERY_MS = every
+        gossip.repair.maintenance.LOOK_EVERY_MS = every

@@ -111,7 +111,7 @@ class Wires:
         return answers
 
     def deliver(self, machine: Machine, old_key: str, key: str, messages: Sequence[Message]) -> None:
-        """As `gossip.wire.courier`: one short connection under a former key, of which the machine's own engine knows nothing."""
+        """As `gossip.wire.key_announce`: one short connection under a former key, of which the machine's own engine knows nothing."""
         net = self._ground.net
         for target in self._ground.by_key.get(key, ()):
             for message in messages:

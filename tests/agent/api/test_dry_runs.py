@@ -9,7 +9,7 @@ import pytest
 from agent.api.app import OPERATIONS
 from agent.api.routes import ParameterKind, Query
 from agent.disk.bootstrap import init
-from gossip.sync import authoring
+from gossip.sync import actor_choice
 from store.limits import LIMITS, Limit
 from store.replica import feature_level
 from store.replica.edits import EditError
@@ -33,7 +33,7 @@ def too_large(*_: Any) -> Any:
 
 REFUSALS: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
     "busy": lambda patch: patch.setitem(LIMITS, "pending_local_edits", Limit(0, "", "", "")),
-    "edit-too-large": lambda patch: patch.setattr(authoring, "seal", too_large),
+    "edit-too-large": lambda patch: patch.setattr(actor_choice, "seal", too_large),
     "log-full": lambda patch: patch.setitem(LIMITS, "unstable_edits", Limit(1, "", "", "")),
 }
 

@@ -9,7 +9,7 @@ import pytest
 from gossip.join.messages import JoinCode, JoinRequest
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken
-from gossip.mesh.liveness import Opinion
+from gossip.peers.failure_detector import Opinion
 from gossip.runner import boottime_ms
 from gossip.wire.codec import VERSION_MAX, VERSION_MIN
 from gossip.wire.keys import NodeKeys

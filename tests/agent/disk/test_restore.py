@@ -283,7 +283,7 @@ def test_the_leftovers_of_an_earlier_version_are_finished_or_removed(
 
 @pytest.mark.parametrize("golden", sorted(GOLDEN.glob("backups-*/*")), ids=lambda path: path.name)
 def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.original.answers", lambda *_: False)  # its port is not this test's
+    monkeypatch.setattr("gossip.wire.clone_probe.answers", lambda *_: False)  # its port is not this test's
     settings = settings_in(tmp_path)
     label, kept = restore(settings, golden)
     state = started(settings)
@@ -294,7 +294,7 @@ def test_every_released_backup_is_read(golden: Path, tmp_path: Path, settings_in
 
 
 def test_the_released_files_of_a_restore_are_read(tmp_path: Path, settings_in: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("gossip.wire.original.answers", lambda *_: False)  # The backup's port does not belong to this test.
+    monkeypatch.setattr("gossip.wire.clone_probe.answers", lambda *_: False)  # The backup's port does not belong to this test.
     source, spare = settings_in(tmp_path / "source"), settings_in(tmp_path / "spare")
     restore(source, GOLDEN / "backups-1/0002.backup")
     committed = shutil.copytree(source.node.state_dir, spare.node.state_dir / "restoring")

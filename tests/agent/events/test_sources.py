@@ -18,7 +18,7 @@ from agent.events.log import EventLog
 from agent.events.sources import EventSources
 from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from gossip.events import Alarm, Publish
-from gossip.mesh.liveness import Liveness
+from gossip.peers.failure_detector import Liveness
 from store.document import WWID_PREFIX
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Reporter

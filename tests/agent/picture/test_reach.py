@@ -23,7 +23,7 @@ from agent.picture.reach import (
     reach_document,
     read_reach,
 )
-from gossip.mesh.liveness import QUIET_AFTER_MS, QUIET_EVERY_MS, Opinion
+from gossip.peers.failure_detector import QUIET_AFTER_MS, QUIET_EVERY_MS, Opinion
 from store.health.cells import GOSSIP_REACH, Cell
 
 NAMES = ("n1", "n2", "n3", "n4")

@@ -18,10 +18,10 @@ from agent.reports.judged import judgement
 from agent.reports.standing import standing
 from apply.multipathd.topology import Live, Topology
 from apply.syntax.reader import NOTHING
+from gossip.causal_stability import Stability
 from gossip.engine import Engine
-from gossip.mesh.liveness import Liveness
-from gossip.stability import Stability
-from gossip.sync.authoring import Continuity
+from gossip.peers.failure_detector import Liveness
+from gossip.sync.actor_choice import Continuity
 from store.codes.entry import Severity
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE, Cell
@@ -219,7 +219,7 @@ async def test_who_keeps_the_log_from_shrinking(first: Any, monkeypatch: pytest.
     monkeypatch.setattr(Engine, "stability", lambda _: Stability({}, ("n2",)))
     assert standing(first) == [], "while there is room nobody has to know"
     bounds = {"unstable_edits": 10, "unstable_bytes": 10**9}
-    monkeypatch.setattr("gossip.sync.shares.limit", bounds.__getitem__)
+    monkeypatch.setattr("gossip.sync.quotas.limit", bounds.__getitem__)
     [finding] = standing(first)
     assert finding.code == "floor-blocked" and finding.severity == "warning" and "n2 " in finding.message and "20%" in finding.message
     assert "member retire n2" in finding.hint

@@ -37,7 +37,7 @@ from gossip.events import Publish, Tick
 from gossip.join.tokens import TokenBook
 from gossip.runner import Runner, boottime_ms
 from gossip.state import Identity
-from gossip.wire.memory import MemoryTransport, Network
+from scripts.simulation.memory_transport import MemoryTransport, Network
 from store.health.storage_format import decode_stream, encode_stream
 from store.kv import MemoryRecords
 from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value

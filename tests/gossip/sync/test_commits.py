@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from gossip.events import Accepted, Alarm, Commit, CommitFailed, LocalEdit, Rejected
-from gossip.sync.authoring import Continuity
+from gossip.sync.actor_choice import Continuity
 from gossip.wire.messages import Delta
 from store.limits import limit
 from store.replica.auth.members import MemberState

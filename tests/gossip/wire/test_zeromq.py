@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from gossip.wire import guard, link, sockets, zeromq
+from gossip.wire import link, rate_limiter, sockets, zeromq
 from gossip.wire.keys import NodeKeys
 from gossip.wire.link import ZAP_DOMAIN
 from gossip.wire.sockets import check_file_limit
@@ -713,7 +713,7 @@ async def test_connections_that_say_nothing_keep_no_member_out(monkeypatch: pyte
 
 
 async def test_all_that_is_unread_has_one_bound_and_the_key_with_the_most_pays(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(guard, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,), ExitStack() as stack:
         dealers = [stack.enter_context(raw_client(node, keys, reconnect_ivl=-1)) for keys in [member_of(node), *[member_of(node)] * 3]]
         for dealer in dealers:
@@ -783,7 +783,7 @@ def may_connect(node: Node, keys: NodeKeys) -> bool:
 
 
 async def test_what_closed_connections_left_is_within_the_one_bound(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(guard, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
+    monkeypatch.setattr(rate_limiter, "limit", lambda name: 1_250_000 if name == "all_unread_bytes" else limit(name))
     with nodes(1) as (node,):
         modest, greedy = member_of(node), member_of(node)
         with not_reading(node):
@@ -805,7 +805,7 @@ async def test_a_key_whose_messages_wait_cannot_bring_more_by_ever_new_connectio
             assert not may_connect(node, keys)
         monkeypatch.setattr(node.transport._guard, "drained", lambda: None)  # as when another one floods
         with raw_client(node, member_of(node)) as dealer:
-            for _ in range(2 * guard.SPARE_TURNS):
+            for _ in range(2 * rate_limiter.SPARE_TURNS):
                 dealer.send_multipart([b"header", b"flood"])
             await until(lambda: may_connect(node, keys))
 
@@ -823,7 +823,7 @@ async def test_what_was_read_is_known_to_the_byte() -> None:
 
 
 async def test_the_guard_rests_until_something_comes_even_if_libzmq_has_it_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(guard, "SWEEP_SECONDS", 600)
+    monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 600)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
         await heard(node, dealer)
         [connection] = node.transport._guard._open.values()
@@ -835,7 +835,7 @@ async def test_the_guard_rests_until_something_comes_even_if_libzmq_has_it_first
 
 
 async def test_a_connection_of_which_the_kernel_does_not_tell_is_looked_at_too(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(guard, "SWEEP_SECONDS", 0.02)
+    monkeypatch.setattr(rate_limiter, "SWEEP_SECONDS", 0.02)
     with nodes(1) as (node,), raw_client(node, member_of(node)) as dealer:
         await heard(node, dealer)
         [connection] = node.transport._guard._open.values()

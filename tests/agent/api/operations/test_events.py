@@ -14,7 +14,7 @@ import pytest
 from agent.api.operations.events import HEARTBEAT_SECONDS
 from agent.disk.bootstrap import init
 from agent.web.files import load_files
-from gossip.mesh.vitals import STALE_MS
+from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for
 from store.limits import limit
 

@@ -6,7 +6,7 @@ from typing import Any
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
 from gossip.events import Committed, LocalEdit, LocalSnapshot
-from gossip.recording import load, start
+from gossip.recording.recorder import load, start
 from gossip.wire.keys import NodeKeys, verify
 from store.health.cells import Cell
 

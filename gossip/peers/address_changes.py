@@ -1,0 +1,90 @@
+"""Following members to new addresses.
+
+A node that was given another address can still connect to its peers, and tells them. A peer follows only once the registered address does
+not answer with that key: while it does, a copy of the machine may be speaking. Then it says so, and only then the node writes the address
+into its registration: no address comes in there at which nobody has reached it.
+"""
+
+import msgspec
+
+from gossip.peers.connections import Mesh
+from gossip.peers.peer import Handlers, Peer
+from gossip.state import State
+from gossip.wire.messages import Moved
+
+TELL_MS = 1_000
+SILENT_MS = 2_000
+"""How long the registered address has to answer."""
+TRY_MS = 60_000
+"""How long another address is tried, before it is the registered one's turn again."""
+
+
+class Moves:
+    """Both sides."""
+
+    def __init__(self, state: State, mesh: Mesh) -> None:
+        self.reached = False
+        """Whether a peer reaches this node at its new address."""
+        self.handlers: Handlers = {Moved: self._moved}
+        self._state = state
+        self._mesh = mesh
+        self._own = ""
+        self._tell_due = 0
+        self._claimed_ms: dict[str, int] = {}
+        """Since when each peer says that it has moved, and is not reached."""
+        self._tried_ms: dict[str, int] = {}
+        """When each that is looked for elsewhere was last reached, or the looking began."""
+
+    def locate(self, name: str, endpoint: str, now_ms: int) -> None:
+        """This is where a member is."""
+        if name == self._state.identity.name:
+            self._own, self.reached = endpoint, False
+            return
+        member = self._state.replica.registry.by_name.get(name)
+        peer = self._mesh.by_name.get(name) or (self._mesh.host(member.curve_key, now_ms) if member is not None else None)
+        if peer is not None:
+            self._tried_ms[peer.key] = now_ms
+            self._mesh.elsewhere[peer.key] = endpoint
+            self._mesh.follow()
+
+    def tick(self, now_ms: int) -> None:
+        """Tell of the own move; give up addresses that do not answer, or are the registered ones by now."""
+        state, peers = self._state, self._mesh.peers
+        if self._claimed_ms:
+            self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
+        for key, endpoint in list(self._mesh.elsewhere.items()):
+            member = state.replica.registry.by_key.get(key)
+            if key in peers and peers[key].up:
+                self._tried_ms[key] = now_ms
+            if now_ms - self._tried_ms[key] >= TRY_MS or (member is not None and member.endpoint == endpoint):
+                del self._mesh.elsewhere[key], self._tried_ms[key]
+                self._mesh.follow()
+        if self._own and now_ms >= self._tell_due:
+            self._tell_due = now_ms + TELL_MS
+            moved = state.member is not None and state.member.endpoint != self._own
+            # Who is reached and never answers may have been away when the registration changed.
+            keys = [p.key for p in peers.values() if p.up and (moved or (p.hello is None and now_ms - p.up_ms >= TELL_MS))]
+            if keys:
+                state.send(keys, Moved(self._own, state.identity.sign(self._signed(state.identity.boot_nonce, self._own))))
+
+    def _moved(self, peer: Peer, moved: Moved, now_ms: int) -> None:
+        state = self._state
+        if moved.answer:
+            self.reached |= moved.endpoint == self._own
+            return
+        announced = (new for new in self._mesh.successors.values() if new.curve_key == peer.key)
+        member = state.replica.registry.by_key.get(peer.key) or next(announced, None)
+        if member is None or peer.hello is None:
+            return
+        if not state.identity.verify(member.signing_key, self._signed(peer.hello.boot_nonce, moved.endpoint), moved.signature):
+            self._mesh.misbehaved(peer, "messages_bad", "a new address with a wrong signature", now_ms)
+        elif peer.endpoint == moved.endpoint:
+            if peer.up:
+                state.send((peer.key,), Moved(moved.endpoint, b"", answer=True))
+        elif not peer.up and now_ms - self._claimed_ms.setdefault(peer.key, now_ms) >= SILENT_MS:
+            del self._claimed_ms[peer.key]
+            state.counters["moves_followed"] += 1
+            self.locate(peer.name, moved.endpoint, now_ms)
+
+    def _signed(self, boot_nonce: bytes, endpoint: str) -> bytes:
+        return msgspec.msgpack.encode(("pathmesh-address", self._state.replica.cluster_id, boot_nonce, endpoint))

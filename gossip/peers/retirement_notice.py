@@ -1,0 +1,279 @@
+"""Telling members that were retired while they were away, and hearing it.
+
+Nobody listens to a retired member: its key is refused at the handshake, so it would never learn why. But whoever knocks can be called on.
+A node that refused a retired member's key connects to the address under which that member was registered, says hello, sends the signed edit
+that retired it, with the admissions that prove who signed, and ends the connection. Nothing that the member sends is taken meanwhile.
+
+The retired member cannot commit such an edit: it lacks what that has seen, and gets no more of the configuration. It checks the proof
+against what it knows, shows itself as retired, and ends its connections, until it is started again and told again.
+
+A node that knocks with keys that were replaced, because it was restored from an older backup, is informed in the same way. After a
+planned change the proof is the one edit that the node itself signed with those keys. Such a node is only called at an address that was
+registered for it or that an admin has named, never at one that the holder of the old keys chooses.
+
+Two sides that have retired each other would never knock. So an admin calls on retired admins of its own accord now and then, and while a
+call lasts it reads of the other one thing: a proof that it was retired over there. That changes nothing here; people are told.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from gossip.events import Connect, Disconnect
+from gossip.peers.connections import FAREWELL_MS, OUT_MS, Mesh
+from gossip.peers.peer import Peer
+from gossip.state import State
+from gossip.wire.codec import portions
+from gossip.wire.messages import Delta, Message
+from store.codes.revocation import SPLIT
+from store.limits import limit
+from store.replica.auth.authorization import proven_end
+from store.replica.auth.key_rotation import possesses, successor
+from store.replica.auth.members import Ending, Member, MemberState, Role, registered
+from store.replica.clocks import Actor, Dot, Vector, covers
+from store.replica.edits import EditError, SignedEdit, decode_edit
+from store.replica.replica import Replica
+
+PROOF_EDITS = 64
+"""More edits than that are no proof: so many admins would have let each other in."""
+LOOK_MS = (15_000, 600_000)
+"""The least and the most time between two looks for another side; it grows by a tenth each time."""
+SPLIT_MS = 3 * LOOK_MS[1]
+"""Another side that was not met for so long is no more."""
+
+
+class Side(NamedTuple):
+    """Another side: what it had when it retired this node, and when it was last met."""
+
+    clock: Vector
+    met_ms: int
+
+
+class _Call(NamedTuple):
+    """A connection to a retired member: what it is to be told, and since when."""
+
+    peer: Peer
+    proof: tuple[bytes, ...]
+    since_ms: int
+    admin: bool
+
+
+class Farewell:
+    """Both sides. Invariant: nobody that is called is among the mesh's peers."""
+
+    def __init__(self, state: State, mesh: Mesh) -> None:
+        self._state = state
+        self._mesh = mesh
+        self._calls: dict[str, _Call] = {}
+        self._knocked_ms: dict[str, int] = {}
+        """When each knocked first."""
+        self._called_ms: dict[str, int] = {}
+        """When each was last called. Only retired members' keys come in here."""
+        self._attempts: Counter[Actor] = Counter()
+        """How often each replaced actor was called. The calls alternate between its addresses."""
+        self.replaced_knock_ms: dict[str, int] = {}
+        """When a key that was replaced was last refused, by the name of its member."""
+        self._replacement: Member | None = None
+        """The registration that replaced this node's own, according to a proof."""
+        self.sides: dict[str, Side] = {}
+        """By the name of the retired admin that showed it."""
+        self._read: set[str] = set()
+        """Who has had its say in the present call."""
+        self._look_ms, self._look_due = LOOK_MS[0], 0
+        self._sought: list[Member] = []
+
+    def concerns(self, key: str) -> bool:
+        """Whether this is the key of a retired member, or a key that was replaced."""
+        return self._retired(key) is not None
+
+    def knocked(self, key: str, now_ms: int) -> None:
+        """A key was refused: call its member, if it was retired, was not called lately, and does not stop by itself, as who knows does."""
+        me = self._state.member
+        actor = self._retired(key)
+        if actor is None or me is None or not me.active or key in self._mesh.peers or key in self._calls:
+            return
+        if (new := replacement(self._state.replica, actor)) is not None:
+            self.replaced_knock_ms[new.name] = now_ms  # It is called without delay, because it acknowledges writes until it knows.
+        elif now_ms - self._knocked_ms.setdefault(key, now_ms) < 2 * OUT_MS:
+            return
+        if now_ms - self._called_ms.get(key, -(10**9)) < limit("farewell_gap_ms"):
+            return
+        if self._call(actor, now_ms):
+            self._state.counters["farewells"] += 1
+            self._called_ms[key] = now_ms
+
+    def _call(self, actor: Actor, now_ms: int) -> bool:
+        state = self._state
+        if len(self._calls) >= limit("farewells"):
+            state.counters["farewells_dropped"] += 1
+            return False
+        proof = proof_of_end(state.replica, actor)
+        admission = state.replica.signed(state.replica.authors[actor][0].by)
+        edits = (*reversed(proof), *filter(None, [admission]))
+        member = next((m for signed in edits for m in registered(signed.edit.changes) if m.actor == actor), None)
+        if member is None or not proof:
+            return False
+        retired = state.replica.endings[actor].state is MemberState.RETIRED
+        peer = Peer(member.curve_key, member.name, self._address(member), member.name, actor)
+        raws = tuple(signed.raw for signed in proof if retired or signed.dot == state.replica.endings[actor].by)
+        self._calls[peer.key] = _Call(peer, raws, now_ms, retired and member.role is Role.ADMIN)
+        state.effects.append(Connect(peer.key, peer.endpoint))
+        return True
+
+    def _address(self, ended: Member) -> str:
+        """Return where to call. A node with replaced keys may be where it is registered now, or where it was when the keys changed."""
+        replica = self._state.replica
+        new, present = replacement(replica, ended.actor), replica.registry.by_name.get(ended.name)
+        if new is None or present is None:
+            return ended.endpoint
+        if present.curve_key in self._mesh.elsewhere:
+            return self._mesh.elsewhere[present.curve_key]
+        self._attempts[ended.actor] += 1
+        return present.endpoint if self._attempts[ended.actor] % 2 else new.endpoint
+
+    @property
+    def replacement(self) -> Member | None:
+        """The registration with other keys that has replaced this node's own, if one is committed or proven."""
+        if (me := self._state.member) is not None and me.active:
+            return None  # A proof no longer applies once the edit in it has been revoked.
+        return self._replacement or replacement(self._state.replica, self._state.identity.actor)
+
+    def follow(self, now_ms: int) -> None:
+        """The members have changed: who is looked for are the retired admins that still hold their names."""
+        me, members = self._state.member, self._state.replica.registry.by_name.values()
+        admin = me is not None and me.active and me.role is Role.ADMIN
+        sought = [m for m in members if m.role is Role.ADMIN and m.state is MemberState.RETIRED] if admin else []
+        if sought != self._sought:
+            self._sought, self._look_ms, self._look_due = sought, LOOK_MS[0], now_ms + LOOK_MS[0]
+            self.sides = {m.name: self.sides[m.name] for m in sought if m.name in self.sides}
+        self._calls = {key: call for key, call in self._calls.items() if key not in self._mesh.peers}
+
+    def listens(self, key: str) -> bool:
+        """Whether this is an admin that is being called, and may answer."""
+        return key in self._calls and self._calls[key].admin
+
+    def answered(self, key: str, message: Message, now_ms: int) -> None:
+        """Who is being called says something: of interest is one proof that it has retired this node in turn."""
+        if not isinstance(message, Delta) or not 0 < len(message.edits) <= PROOF_EDITS or key in self._read:
+            return
+        self._read.add(key)
+        state, name, table = self._state, self._calls[key].peer.name, self._state.replica.authors_copy()
+        proof = _readable(message.edits)
+        proven_end(table, [signed for signed in proof if not state.replica.has(signed.dot)], state.identity.actor, state.identity.verify)
+        shown = {signed.dot for signed in proof}
+        end = next((end for end in table.ended(state.identity.actor) if end.deed.dot in shown), None)
+        if end is not None:
+            if name not in self.sides:
+                state.alarm(SPLIT, f"{name} is retired here, and this node is retired there: two clusters go on beside each other")
+            self.sides[name] = Side(end.deed.context, now_ms)
+
+    def up(self, key: str, now_ms: int) -> None:
+        """The connection to a member that was called stands."""
+        call = self._calls.get(key)
+        if call is not None:
+            self._state.send((key,), self._mesh.hello(call.peer, now_ms))
+            for portion in portions(call.proof, limit("delta_bytes")):
+                self._state.send((key,), Delta(edits=portion))
+
+    def tick(self, now_ms: int) -> None:
+        """End the calls that had their time, and look for another side."""
+        if not self._sought and not self._calls:
+            return
+        if self._sought and now_ms >= self._look_due:
+            self._look_ms = min(self._look_ms * 11 // 10, LOOK_MS[1])
+            self._look_due = now_ms + self._look_ms
+            self.sides = {name: side for name, side in self.sides.items() if now_ms - side.met_ms < SPLIT_MS}
+            for member in self._state.random.sample(self._sought, min(len(self._sought), limit("farewells") // 2)):
+                if member.curve_key not in self._calls and member.curve_key not in self._mesh.peers:
+                    self._call(member.actor, now_ms)
+        for key, call in list(self._calls.items()):
+            if now_ms - call.since_ms >= FAREWELL_MS:
+                del self._calls[key]
+                self._read.discard(key)
+                if key not in self._mesh.peers:
+                    self._state.effects.append(Disconnect(key))
+
+    def heard(self, raws: Iterable[bytes]) -> bool:
+        """Return whether these edits are new proof that this node was retired or that its keys were replaced. If so, it is read-only."""
+        state, found = self._state, tuple(raws)
+        me = state.member
+        if (
+            me is None
+            or me.state is MemberState.RETIRED
+            or len(found) > PROOF_EDITS
+            or not any(b"retired" in raw or b"evicted" in raw or b"succeeds" in raw for raw in found)
+        ):
+            return False
+        new = [signed for signed in _readable(found) if not state.replica.has(signed.dot)]
+        own = (signed for signed in new if signed.edit.owner == me.actor and successor(me.name, signed.edit) is not None)
+        change = next((signed for signed in own if state.replica.signer(signed) is not None), None)
+        if change is not None:
+            ending: Ending | None = Ending(MemberState.RETIRED, change.dot)
+        elif any(b"retired" in raw or b"evicted" in raw for raw in found):
+            ending = proven_end(state.replica.authors_copy(), new, state.identity.actor, state.identity.verify)
+        else:
+            return False
+        if ending is None or ending.state is not MemberState.RETIRED:
+            return False
+        shown = next((signed for signed in new if signed.dot == ending.by), None)
+        self._replacement = _registered_instead(shown, me.name, me.actor)
+        state.replica.believe(state.identity.actor, ending)
+        return True
+
+    def goes_on(self, peer: Peer, raws: tuple[bytes, ...]) -> bool:
+        """Whether this is the one edit with which the peer itself changed its keys. Then it is looked for with the new ones."""
+        state = self._state
+        member = state.replica.registry.by_key.get(peer.key)
+        if member is None or not member.active or len(raws) != 1 or b"succeeds" not in raws[0]:
+            return False
+        for signed in _readable(raws):
+            new = successor(member.name, signed.edit) if signed.edit.owner == member.actor else None
+            if new is not None and state.replica.signer(signed) is not None and possesses(new, signed.edit, state.identity.verify):
+                self._mesh.successors[member.actor] = new
+                return True
+        return False
+
+    def _retired(self, key: str) -> Actor | None:
+        replica = self._state.replica
+        for actor, ending in replica.endings.items():
+            held = any(author.curve_key == key for author in replica.authors.get(actor, ()))
+            if held and (ending.state is MemberState.RETIRED or replacement(replica, actor) is not None):
+                return actor
+        return None
+
+
+def replacement(replica: Replica, actor: Actor) -> Member | None:
+    """Return the registration with new keys that ended this actor, or None if the actor has not ended in that way."""
+    ending = replica.endings.get(actor)
+    return ending and _registered_instead(replica.signed(ending.by), replica.authors[actor][0].name, actor)
+
+
+def _registered_instead(ending: SignedEdit | None, name: str, actor: Actor) -> Member | None:
+    members = registered(ending.edit.changes) if ending is not None else ()
+    return next((member for member in members if member.name == name and member.active and member.actor != actor), None)
+
+
+def proof_of_end(replica: Replica, actor: Actor) -> tuple[SignedEdit, ...]:
+    """The edit that ended an actor and one that set its level, after the admissions of their authors, and so on; empty if there is none."""
+    ending = replica.endings.get(actor)
+    ended = replica.signed(ending.by) if ending is not None else None
+    if ended is None:
+        return ()
+    levels = sorted((level, by.dot) for level, by in replica.authors_copy().levels if covers(ended.edit.context, by.dot))
+    proof: dict[Dot, SignedEdit] = {}
+    for signed in (ended, *(replica.signed(dot) for _, dot in levels[-1:])):
+        while signed is not None and signed.dot not in proof and len(proof) < PROOF_EDITS:
+            proof[signed.dot] = signed
+            author = replica.author(signed)
+            signed = replica.signed(author.by) if author is not None else None
+    return tuple(sorted(proof.values(), key=lambda signed: sum(signed.edit.context.values())))
+
+
+def _readable(raws: Iterable[bytes]) -> list[SignedEdit]:
+    found = []
+    for raw in raws:
+        try:
+            found.append(decode_edit(raw))
+        except EditError:
+            continue
+    return found
