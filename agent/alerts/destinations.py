@@ -30,7 +30,7 @@ from agent.alerts.host_name import full_host_name
 from agent.alerts.message import Message
 from agent.settings.file import AlertsSettings
 from agent.settings.kinds import is_url
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import PathmeshError
 from store.text_decoding import InvalidText, read_text

@@ -5,11 +5,11 @@ from typing import Any
 
 from agent.edits.writer import problem_json
 from agent.picture.picture import Picture
-from apply.config.defaults_reach import remarks_on_defaults
-from apply.config.effects import Effect, effects, named
-from apply.config.placing import place
+from apply.config.checks.shadowed_defaults import remarks_on_defaults
+from apply.config.defaults_placement import place
+from apply.config.effective_changes import Effect, effects, named
+from apply.config.host_facts import Hosts
 from apply.config.recheck_wwid import level_remarks
-from apply.config.sightings import Hosts
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.document import DEFAULTS

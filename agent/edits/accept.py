@@ -9,7 +9,7 @@ from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.config.wwid_digits import WwidDigits
 from apply.health.collect import NON_OPTIMIZED
-from apply.health.identity import is_lasting, single_failure_domain
+from apply.health.identify_paths import is_lasting, single_failure_domain
 from store.codes.maps import FEWER_THAN_PEERS, MORE_THAN_PEERS, NO_OPTIMIZED, UNLIKE_PEER
 from store.errors import ConflictError, UsageError, listed
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, CellView

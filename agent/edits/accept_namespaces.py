@@ -7,7 +7,7 @@ from typing import NamedTuple
 from agent.edits.writer import Writer
 from agent.picture.picture import Picture
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.health.nvme_namespaces import ACCEPTANCE_PREFIX, path_entry
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, path_entry
 from store.errors import UsageError
 from store.health.cells import NVME_SUBSYSTEM
 from store.health.matrix import Reporter

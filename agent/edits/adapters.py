@@ -11,8 +11,8 @@ from agent.edits.writer import Writer
 from agent.judgement.redundancy import WITH_PATHS
 from agent.picture.picture import Picture
 from apply.cells.multipath_map import MapDetail
-from apply.health.expected import Baseline
-from apply.health.replaced import Replacement, hiding_nothing, replacements
+from apply.health.adapter_replacement import Replacement, hiding_nothing, replacements
+from apply.health.baseline import Baseline
 from store.errors import ConflictError, UsageError
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, NVME_SUBSYSTEM
 from store.health.matrix import CellState

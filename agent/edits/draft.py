@@ -10,15 +10,15 @@ from itertools import accumulate, pairwise
 from agent.edits.difference import difference
 from agent.edits.lun_changes import LunChange, lun_changes
 from agent.picture.shared_texts import SharedTexts
-from apply.config.excerpt import Excerpt, are_few
+from apply.config.affected_sections import Excerpt, are_few
+from apply.config.checks.unseen_luns import nobody_sees, with_suggestions
+from apply.config.checks.validate import canonical, check_edit, check_excerpt, enough_to_check, refused
 from apply.config.expected_nodes import expected_nodes
+from apply.config.host_facts import NOBODY, Hosts
 from apply.config.login_portals import Allowed, left_behind, waiting
 from apply.config.model import Model, Order, build
-from apply.config.parts import Indivisible, edit_bytes, in_parts
-from apply.config.shared_models import Build, SharedModels
-from apply.config.sightings import NOBODY, Hosts
-from apply.config.unseen import nobody_sees, with_suggestions
-from apply.config.validate import canonical, check_edit, check_excerpt, enough_to_check, refused
+from apply.config.model_cache import Build, SharedModels
+from apply.config.split_edit import Indivisible, edit_bytes, in_parts
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.codes.settings import DETECTED_INSTEAD, OVERRIDES_ACCESS

@@ -8,7 +8,7 @@ from agent.picture.lun_names import seen_luns
 from agent.picture.told import Moment, Told
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from apply.cells.storage import PROXMOX_PREFIX, ProxmoxStorages
-from apply.config.sightings import Array, Sighting
+from apply.config.host_facts import Array, Sighting
 from apply.host.path_identity import parse
 from apply.options.option import Version
 from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, CellView

@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from functools import cached_property
 
-from apply.config.sightings import Array
+from apply.config.host_facts import Array
 from apply.multipathd.topology import Live
-from apply.syntax.chosen import chosen, set_for_array
+from apply.syntax.effective_value import chosen, set_for_array
 from apply.syntax.reader import NOTHING
 
 _NO_PATH = "##"

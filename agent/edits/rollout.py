@@ -6,8 +6,8 @@ from typing import Any
 from agent.edits.history import History
 from agent.picture.cell_view import iso, lasting
 from agent.picture.picture import Picture
+from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
-from apply.health.outcome import ApplyState
 from gossip.engine import Engine
 from store.document import in_document
 from store.errors import UsageError

@@ -18,9 +18,9 @@ from agent.host.state import HostState
 from agent.host.woken import QUIET_SECONDS, woken
 from agent.picture.config_view import ConfigView
 from agent.picture.picture import Picture
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, awaiting, carry_on, told_clock, told_outcome
 from apply.config.model import build
 from apply.files.render import render
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, awaiting, carry_on, told_clock, told_outcome
 from apply.multipathd.client import MultipathdError
 from apply.multipathd.facts import Version
 from apply.reconcile.attempt import Preview, told

@@ -11,10 +11,10 @@ import structlog
 
 from agent.picture.cell_view import faults, hanging
 from apply.config.model import Storage
-from apply.volumes.group_health import Known
-from apply.volumes.groups import Report
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUse
+from apply.volumes.vg_health import Known
+from apply.volumes.vg_report import Report
 from store.codes.host import PROGRAM_MISSING
 from store.codes.maps import IO_HANGS
 from store.codes.storages import MAP_UNKNOWN

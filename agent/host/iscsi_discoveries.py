@@ -7,7 +7,7 @@ from pathlib import Path
 import structlog
 
 from apply.config.expected_portals import Target
-from apply.host.programs import Programs
+from apply.host.run_command import Programs
 from apply.volumes.chap_file import Chap, ChapFile
 from apply.volumes.iscsi import prepare_discovery
 from store.errors import UnavailableError

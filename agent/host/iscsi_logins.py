@@ -11,7 +11,7 @@ from apply.cells.storage import SessionsDetail, ToldComplaint
 from apply.config.expected_portals import Target, target_of
 from apply.config.login_portals import Allowed, how_to_allow
 from apply.config.model import Storage
-from apply.host.programs import Programs
+from apply.host.run_command import Programs
 from apply.reconcile.backoff import Backoff
 from apply.volumes.chap_file import ChapFile
 from apply.volumes.iscsi import login

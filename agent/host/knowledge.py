@@ -2,7 +2,7 @@
 
 from agent.disk.applied_clock import AppliedClock
 from agent.picture.config_view import ConfigView
-from apply.health.outcome import ApplyError
+from apply.cells.apply_outcome import ApplyError
 from gossip.engine import Engine
 from store.codes.cluster import CONFIG_BEHIND, FROZEN, LEFT, LEVEL_ABOVE
 from store.codes.revocation import EDITS_DAMAGED

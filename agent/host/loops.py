@@ -29,22 +29,22 @@ from agent.picture.maintenance import PREFIX as MAINTENANCE
 from agent.picture.picture import Picture
 from agent.picture.reach import Reach
 from agent.settings.file import Settings
+from apply.cells.apply_outcome import ApplyError
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.config.model import Model
 from apply.files.dropins import DropIns
+from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
-from apply.files.other_owners import other_owners
-from apply.files.places import HostPaths
+from apply.files.other_managers import other_owners
 from apply.files.render import FRIENDLY, keeping_overrides, render, render_diff
+from apply.health.baseline import Baseline
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX
-from apply.health.expected import Baseline
-from apply.health.outcome import ApplyError
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from apply.host.sysfs import Sysfs
 from apply.host.udev import NoUdev, Udev
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import Timing
-from apply.multipathd.readings import Readings
+from apply.multipathd.reply_cache import Readings
 from apply.reconcile.attempt import Preview
 from apply.reconcile.reconciler import Reconciler
 from apply.volumes.direct_use import direct_use

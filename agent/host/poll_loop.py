@@ -22,19 +22,19 @@ from agent.host.woken import rested
 from agent.picture.config_view import ConfigView
 from agent.picture.picture import Picture
 from agent.picture.reach import Reach, Steady, look, reach_cell
+from apply.cells.apply_outcome import apply_cell
 from apply.cells.multipath_map import MapDetail, no_paths
 from apply.cells.node_facts import NodeFacts
 from apply.config.model import Model
+from apply.health.baseline import Acceptance
 from apply.health.collect import Context, HealthCollector, acceptance_of
 from apply.health.disk_acceptances import read_disk_acceptances
-from apply.health.expected import Acceptance
-from apply.health.maps.view import same_for_health
-from apply.health.nvme_sysfs import NvmeSysfs
-from apply.health.outcome import apply_cell
+from apply.health.maps.inputs import same_for_health
+from apply.health.nvme.sysfs import NvmeSysfs
 from apply.host.sysfs import Sysfs
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.facts import Version
-from apply.multipathd.readings import Readings
+from apply.multipathd.reply_cache import Readings
 from gossip.engine import TICK_MS, Engine
 from gossip.events import Publish
 from gossip.runner import Runner, boottime_ms, until_mark

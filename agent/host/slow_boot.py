@@ -7,7 +7,7 @@ import msgspec
 from agent.judgement.redundancy import WITH_PATHS
 from apply.cells.multipath_map import MapDetail
 from apply.cells.nvme_subsystem import SubsystemDetail
-from apply.health.nvme import ANA_LOST
+from apply.health.nvme.cells import ANA_LOST
 from store.codes.maps import (
     ALL_PATHS_FAILED,
     ANA_INACCESSIBLE,

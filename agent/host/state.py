@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from agent.settings.file import MultipathSettings
-from apply.health.outcome import ApplyOutcome
+from apply.cells.apply_outcome import ApplyOutcome
 from store.health.cells import Cell
 
 

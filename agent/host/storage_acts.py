@@ -18,13 +18,13 @@ from apply.cells.multipath_map import MapDetail
 from apply.config.expected_nodes import nodes_of
 from apply.config.model import Model, Storage
 from apply.options.option import Scope
-from apply.volumes.activation import activatable
 from apply.volumes.checks import base_map, check_device, chosen_volumes, logical_volumes, usable_storage
-from apply.volumes.creation import check_creation
-from apply.volumes.group_health import single_paths
-from apply.volumes.groups import Report
 from apply.volumes.in_use import InUse
+from apply.volumes.lv_activate_checks import activatable
 from apply.volumes.lvm import Lvm
+from apply.volumes.vg_create_checks import check_creation
+from apply.volumes.vg_health import single_paths
+from apply.volumes.vg_report import Report
 from store.codes.maps import IO_HANGS, MERGED_LUNS
 from store.codes.storages import (
     DEVICE_MISSING,

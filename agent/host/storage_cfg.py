@@ -17,7 +17,7 @@ from typing import TypeVar
 import msgspec
 import structlog
 
-from apply.host.programs import Programs
+from apply.host.run_command import Programs
 from apply.syntax.storage_cfg import BLOCK_TYPES, ProxmoxStorage, read_storage_cfg
 from store.errors import PathmeshError, UnavailableError
 from store.kv import Records

@@ -29,12 +29,12 @@ from apply.config.expected_portals import is_on, target_of
 from apply.config.login_portals import Allowed
 from apply.config.model import Model, Storage
 from apply.host.iscsi_sessions import sessions
-from apply.host.programs import Programs
+from apply.host.run_command import Programs
 from apply.options.option import Scope
 from apply.volumes import chap_file
-from apply.volumes.group_health import Known, group_cell, groups_on, wanted_groups
 from apply.volumes.lvm import Lvm
 from apply.volumes.usage import HostUse, look, with_groups
+from apply.volumes.vg_health import Known, group_cell, groups_on, wanted_groups
 from store.codes.storages import STORAGES_NOT_LOOKED_AT
 from store.errors import PathmeshError, UnavailableError
 from store.health.cells import MULTIPATH_MAP, STORAGE, STORAGE_GROUPS, Cell, content_hash, not_seen, renewed

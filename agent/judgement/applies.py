@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Mapping
 
+from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
-from apply.health.outcome import ApplyState
 from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding
 from store.codes.host import APPLY_BEHIND, MAP_AT_RISK

@@ -6,7 +6,7 @@ import msgspec
 
 from agent.judgement.cells import cell_findings, concerned
 from apply.cells.storage import GroupDetail, SessionsDetail
-from apply.volumes.group_words import in_words
+from apply.volumes.vg_messages import in_words
 from store.codes.entry import Code, Severity
 from store.codes.finding import About, Finding, finding
 from store.codes.storages import CHAP_FILE_REFUSED, LOGIN_FAILED, SESSION_MISSING, VG_ELSEWHERE, VG_MISSING

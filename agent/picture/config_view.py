@@ -10,8 +10,8 @@ from functools import cached_property
 from agent.picture.maintenance import Maintenance, read_maintenance
 from apply.config.expected_nodes import NOBODY, ExpectedNodes, ProxmoxUsers, expected_nodes
 from apply.config.model import Model, build
+from apply.config.model_cache import Build
 from apply.config.reservations import shared_keys
-from apply.config.shared_models import Build
 from apply.options.problems import Problem
 from store.document import OVERRIDES, Document, Options
 from store.errors import UsageError

@@ -6,10 +6,10 @@ from agent.picture.config_view import ConfigView
 from agent.picture.proxmox_storages import ProxmoxTold
 from agent.picture.row_versions import Key
 from agent.picture.told import Told
-from apply.by_key import ByKey
 from apply.cells.multipath_apply import ApplyDetail
 from apply.config.expected_nodes import ExpectedNodes, nodes_of
 from apply.config.model import Lun
+from apply.memo import ByKey
 from store.document import differing
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, STORAGE
 from store.health.matrix import Expectation

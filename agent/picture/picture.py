@@ -28,7 +28,7 @@ from agent.picture.row_versions import Changes, Key, RowVersions
 from agent.picture.shared_texts import SharedTexts
 from agent.picture.terms import Terms
 from agent.picture.told import Told
-from apply.config.shared_models import SharedModels
+from apply.config.model_cache import SharedModels
 from apply.multipathd.topology import Live
 from gossip.engine import Engine
 from gossip.events import Publish

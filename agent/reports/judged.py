@@ -9,11 +9,11 @@ from agent.judgement.cluster import Evidence, Judgement, judge
 from agent.node import Node
 from agent.picture.picture import KINDS
 from agent.reports.standing import recent, standing
+from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_apply import ApplyDetail
-from apply.config.defaults_reach import without_effect
-from apply.config.detection import ignored
-from apply.config.unseen import mistyped
-from apply.health.outcome import ApplyState
+from apply.config.checks.alua_autodetect import ignored
+from apply.config.checks.shadowed_defaults import without_effect
+from apply.config.checks.unseen_luns import mistyped
 from store.codes.cluster import LEVEL_ABOVE
 from store.codes.host import ALERT_FAILED
 from store.health.cells import MULTIPATH_APPLY

@@ -18,9 +18,9 @@ from agent.node import Node
 from agent.reports.check import of_storage, outdated, snapshot
 from agent.reports.status import node_json
 from agent.reports.storages import storages_json
+from apply.cells.apply_outcome import ApplyState
 from apply.cells.multipath_map import MapDetail
 from apply.config.model import Model
-from apply.health.outcome import ApplyState
 from store.codes.finding import Finding
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import CellState, Reporter, ShownCell, count_states

@@ -22,7 +22,7 @@ class ToldFault(Detail, frozen=True):
 
 
 class ApplyDetail(Detail, frozen=True):
-    """How this host stands against the wanted configuration (see `apply.health.outcome.ApplyOutcome`)."""
+    """How this host stands against the wanted configuration (see `apply.cells.apply_outcome.ApplyOutcome`)."""
 
     state: str = "pending"
     desired: str = ""

@@ -81,7 +81,8 @@ class LunNames:
     def new(self, text: str) -> str:
         """The WWID of a LUN that is to be allow-listed, known or not; UsageError `bad-wwid` if the text means none, or as in `find`.
 
-        One of an odd length is taken as it stands, as ever: that no node sees it, and why, is a warning (`apply.config.unseen`).
+        One of an odd length is taken as it stands, as ever: that no node sees it, and why, is a warning
+        (`apply.config.checks.unseen_luns`).
         """
         if (found := self.find(text, writing=True)) is not None:
             return found

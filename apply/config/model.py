@@ -11,7 +11,7 @@ from functools import cached_property
 from sys import intern
 from typing import Literal
 
-from apply.config.combinations import check_section
+from apply.config.option_conflicts import check_section
 from apply.options.lookup import STORAGE_TYPES, check, storage_scope, tool_value
 from apply.options.option import Scope
 from apply.options.problems import Problem

@@ -7,8 +7,8 @@ map, so the default applies to the whole host, and any explicit value takes prec
 
 from collections.abc import Iterable, Iterator
 
+from apply.config.host_facts import Hosts
 from apply.config.model import Model
-from apply.config.sightings import Hosts
 from apply.options.option import Scope, Version
 from apply.options.problems import Problem
 from apply.options.tables import TABLES

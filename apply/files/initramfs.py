@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from apply.files.friendly_names import bound_names, names_in
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"

@@ -5,8 +5,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
-from apply.by_key import ByKey, once_for_the_same
-from apply.syntax.blocks import read_blocks
+from apply.memo import ByKey, once_for_the_same
+from apply.syntax.incremental_reader import read_blocks
 from apply.syntax.lexer import quote
 
 _SPECIAL_IN_ERE = re.compile(r"[.\[\](){}\\*+?^$|]")

@@ -6,7 +6,7 @@ There is no time, host name or other local fact in them, so that an unchanged co
 in the header changes with every edit, also with one that means nothing to multipathd: compare `body` to tell these apart. A file on a
 host keeps the header with which its content came.
 
-Where the options of `defaults` are written depends on the cluster's feature level: see `apply.config.placing`.
+Where the options of `defaults` are written depends on the cluster's feature level: see `apply.config.defaults_placement`.
 """
 
 import hashlib
@@ -17,18 +17,18 @@ from functools import lru_cache
 from pathlib import PurePath
 from types import MappingProxyType
 
-from apply.by_key import ByKey, found_in
 from apply.config import recheck_wwid
+from apply.config.defaults_placement import Placed, place
 from apply.config.model import Lun, Model
-from apply.config.placing import Placed, place
 from apply.files.header import body, headed, is_ours
 from apply.files.line_diff import Piece, unified
 from apply.files.main_file import MainFile
+from apply.memo import ByKey, found_in
 from apply.options.lookup import supported
 from apply.options.option import Option, Scope, Version
 from apply.options.problems import Problem
 from apply.options.tables import PINNED, TABLES
-from apply.syntax.blocks import shared
+from apply.syntax.incremental_reader import shared
 from apply.syntax.reader import NOTHING, Statement, read
 from store.codes.entry import Severity
 from store.codes.host import RENDER_UNSUPPORTED_OPTION

@@ -12,27 +12,27 @@ from typing import Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from apply.cells.apply_outcome import ApplyOutcome, ages, apply_cell
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model
+from apply.health.baseline import Acceptance, Baseline, accept, adopt, decode, encode, ended, to_keep
 from apply.health.classify import PathMemory
-from apply.health.expected import Acceptance, Baseline, accept, adopt, decode, encode, ended, to_keep
+from apply.health.daemon_queries import Answers, Questions
 from apply.health.holddown import Shown, as_shown, hold
 from apply.health.maps.derive import Derived, Memory, derive
-from apply.health.maps.outside import OutsidePaths
-from apply.health.maps.risks import DiskAcceptance
-from apply.health.maps.view import HostView
-from apply.health.nvme import NvmeKey, Subsystem, nvme_baselines, observe_nvme
-from apply.health.nvme_learning import learn_nvme
-from apply.health.nvme_namespaces import ACCEPTANCE_PREFIX
-from apply.health.outcome import ApplyOutcome, ages, apply_cell
+from apply.health.maps.disk_risks import DiskAcceptance
+from apply.health.maps.inputs import HostView
+from apply.health.maps.paths_outside_map import OutsidePaths
+from apply.health.nvme.cells import NvmeKey, Subsystem, nvme_baselines, observe_nvme
+from apply.health.nvme.learning import learn_nvme
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX
 from apply.health.path_history import FLAP_FAILURES
-from apply.health.questions import Answers, Questions
-from apply.health.visible import MOST, PER_CELL, more_cells, visible_luns
+from apply.health.unconfigured_luns import MOST, PER_CELL, more_cells, visible_luns
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.multipathd.facts import Asks, DaemonFacts, Version, facts_cell, host_notes, read_version
-from apply.multipathd.readings import Readings
+from apply.multipathd.reply_cache import Readings
 from apply.multipathd.topology import clean
 from store.codes.maps import SESSION_WITHOUT_PATH
 from store.document import beyond

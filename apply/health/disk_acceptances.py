@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from msgspec.structs import replace
 
 from apply.health.disk_identity import Confirmation
-from apply.health.maps.risks import NOTHING_ACCEPTED, DiskAcceptance
+from apply.health.maps.disk_risks import NOTHING_ACCEPTED, DiskAcceptance
 from store.document import Options
 
 DISK_PREFIX = "ack/_disk/"

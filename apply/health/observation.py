@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from apply.health.classify import SERVING, SUSPENDED_SECONDS, USABLE, PathClass, PathMemory, path_class, settle
-from apply.health.identity import identities
+from apply.health.identify_paths import identities
 from apply.host.path_facts import PathFacts
 from apply.multipathd.topology import Map, Path, Seen, Topology
 from store.codes.entry import MaybeCode

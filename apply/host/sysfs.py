@@ -13,9 +13,9 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from apply.host.designators import target_port
 from apply.host.iscsi_sessions import IscsiSession, logged_in
 from apply.host.path_facts import IscsiPortal, NvmeAddress, nvme_address
+from apply.host.vpd_page83 import target_port
 
 _DM = re.compile(r"dm-[0-9]+")
 _PAGE = 4096

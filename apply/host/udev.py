@@ -11,7 +11,7 @@ from typing import Protocol
 
 import structlog
 
-from apply.host.programs import HostPrograms, Programs
+from apply.host.run_command import HostPrograms, Programs
 from store.errors import UnavailableError
 
 TRIGGER_SECONDS = 10.0

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import ClassVar, Self
 
 from apply.multipathd.connection import Connection
-from apply.multipathd.listener import Listener
+from apply.multipathd.socket_activation import Listener
 from store.codes.entry import Code
 from store.codes.host import COMMAND_FAILED, DAEMON_DOWN, DAEMON_GARBAGE, DAEMON_TIMEOUT, NOT_INSTALLED, PERMISSION
 from store.errors import UnavailableError, UsageError

@@ -9,11 +9,11 @@ from typing import TypeVar
 
 from apply.multipathd.client import CommandFailed, DaemonGarbage, DaemonTimeout
 from apply.multipathd.facts import Asks, Version, read_version
-from apply.multipathd.readings import Readings
+from apply.multipathd.reply_cache import Readings
 from apply.multipathd.snapshot import MAP_STATES_COMMAND, PATH_STATES_COMMAND, Snapshot, parse_snapshot
 from apply.multipathd.topology import PATHS_COMMAND, Live
 from apply.multipathd.topology import parse as parse_maps
-from apply.syntax.blocks import read_blocks
+from apply.syntax.incremental_reader import read_blocks
 from apply.syntax.reader import Statement, read
 from store.codes.host import RECONFIGURE_FAILED, RECONFIGURE_PENDING
 from store.errors import UnavailableError

@@ -17,7 +17,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
-from apply.by_key import ByKey, once_for_the_same
+from apply.memo import ByKey, once_for_the_same
 from apply.syntax.reader import Statement
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'

@@ -8,8 +8,8 @@ from functools import lru_cache
 
 from apply.options.option import Option, OptionGroup, Refusal, Scope, Version
 from apply.options.portals import PortalList
+from apply.options.precedence import Reach, reach_of
 from apply.options.problems import cannot_be, shown
-from apply.options.reach import Reach, reach_of
 from apply.options.tables import REFUSED, REFUSED_PER_LUN, STORAGES, TABLES
 from apply.options.values import Choice, Comment, Flag, Integer, NameList, Printable, Selector, ValueType, YesNo
 from store.errors import UsageError

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from apply.options.expression_tree import ExpressionError
-from apply.options.expressions import read_rule
+from apply.options.posix_regex import read_rule
+from apply.options.posix_regex_parser import ExpressionError
 from apply.options.problems import shown
 from store.booleans import truth
 from store.section_config import MAX_VALUE_BYTES

@@ -6,11 +6,11 @@ from functools import cached_property
 
 import msgspec
 
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, carry_on
 from apply.files.allow_list import AllowList
 from apply.files.header import with_body
 from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import MAIN, NAMES, OVERRIDES, RenderedFile, hashes_of, is_managed, sha256, text_of
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, carry_on
 from apply.multipathd.topology import Live
 from apply.reconcile.journal import KNOWN_HASHES, Journal, Remembered
 from apply.reconcile.plan import Desired, Plan, names_to_free

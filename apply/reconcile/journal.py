@@ -12,8 +12,8 @@ from dataclasses import dataclass, field
 
 import msgspec
 
+from apply.cells.apply_outcome import ApplyOutcome
 from apply.files.allow_list import with_marks
-from apply.health.outcome import ApplyOutcome
 
 KNOWN_HASHES = 8
 """Hashes kept of one file while attempts are interrupted again and again; each attempt adds at most two."""

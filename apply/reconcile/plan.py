@@ -10,12 +10,12 @@ from dataclasses import dataclass, field, replace
 
 import msgspec
 
-from apply.by_key import ByKey, once_for_the_same
 from apply.files.allow_list import AllowList
 from apply.files.friendly_names import names_in, names_kept
 from apply.files.header import body, is_intact, is_ours
 from apply.files.main_file import MainFile, read_main_file
 from apply.files.render import FRIENDLY, MAIN, NAMES, Rendered, RenderedFile, hashes_of, is_managed, sha256, text_of
+from apply.memo import ByKey, once_for_the_same
 from apply.reconcile.journal import Remembered
 from store.document import beyond, differing
 from store.errors import PathmeshError, listed

@@ -12,21 +12,21 @@ from types import MappingProxyType
 
 import msgspec
 
-from apply.by_key import once_for_the_same
-from apply.config.blacklist import Loss, brought_about, hidden_maps, loss_message
-from apply.config.lint import keeping_name
-from apply.config.sightings import Sighting
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome
+from apply.config.checks.blacklist import Loss, brought_about, hidden_maps, loss_message
+from apply.config.checks.lint import keeping_name
+from apply.config.host_facts import Sighting
 from apply.files import allow_list_file
 from apply.files.friendly_names import names_kept
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.files.render import OVERRIDES, RenderedFile
-from apply.health.identity import identity
-from apply.health.outcome import ApplyError, ApplyOutcome
+from apply.health.identify_paths import identity
 from apply.host.path_facts import NoFacts
+from apply.memo import once_for_the_same
 from apply.multipathd.topology import Live, Map, Seen
 from apply.reconcile.attempt import Attempt
 from apply.reconcile.plan import Desired, leaving_names, sorted_names
-from apply.reconcile.unconfigured import affected_maps, names_of_luns_away
+from apply.reconcile.unmanaged_maps import affected_maps, names_of_luns_away
 from apply.syntax.reader import Statement, read
 from apply.volumes.in_use import InUse, place_in_fstab
 from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED

@@ -2,7 +2,7 @@
 
     names      those of maps in use stay, though their LUNs are configured no more; before the first write, those of others are noted
     preflight  nothing of others is renamed, dropped or hidden, every name is free
-    sizes      no map would be damaged by a `reconfigure`; otherwise the apply waits (`apply.reconcile.maps.guard`)
+    sizes      no map would be damaged by a `reconfigure`; otherwise the apply waits (`apply.reconcile.maps.reconfigure_guard`)
     room       every file that may be needed waits under a temporary name: a full disk shows before anything is changed
     intent     the journal says what is about to be written
     allow      rows of ownership, then the lines, then the rows' confirmation
@@ -26,36 +26,36 @@ from dataclasses import replace
 
 import msgspec
 
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, carry_on
 from apply.files.allow_list_file import read
 from apply.files.dropins import DropIns, Reach
 from apply.files.header import with_body
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
+from apply.files.ownership_file import WrittenRecord
 from apply.files.render import FRIENDLY, MAIN, OVERRIDES, hashes_of, keeping_overrides, text_of
-from apply.files.written_record import WrittenRecord
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, carry_on
 from apply.host.path_facts import NoFacts, PathFacts
 from apply.host.udev import NoUdev, Triggers
 from apply.multipathd.client import MultipathdError, NotInstalled
 from apply.multipathd.control import Daemon, ReconfigurePending, Timing
 from apply.multipathd.facts import Asks
-from apply.multipathd.readings import Readings
+from apply.multipathd.reply_cache import Readings
 from apply.multipathd.topology import Live
+from apply.reconcile.allow_list_ownership import Ownership
 from apply.reconcile.attempt import Attempt, Preview, finished, outcome_of, preview, told
+from apply.reconcile.foreign_conf import broken_files
 from apply.reconcile.journal import Remembered
-from apply.reconcile.ledger import Ledger
-from apply.reconcile.local_files import broken_files
-from apply.reconcile.maps.care import MapCare
-from apply.reconcile.maps.guard import KernelSizes, MapGuard, MapsAtRisk
+from apply.reconcile.journal_store import Ledger
 from apply.reconcile.maps.missing import DirectUse, MissingMaps
+from apply.reconcile.maps.queued_io import endangered, keeping, overrides_lose, refused
+from apply.reconcile.maps.reconfigure_guard import KernelSizes, MapGuard, MapsAtRisk
 from apply.reconcile.maps.registrations import Keys, keys_in_use
-from apply.reconcile.maps.waiting_io import endangered, keeping, overrides_lose, refused
-from apply.reconcile.ownership import Ownership
+from apply.reconcile.maps.repair import MapCare
 from apply.reconcile.plan import Desired, Hold, going_back, make_plan, reassigned_names, recognised, standing, wanted_names
 from apply.reconcile.preflight import note_unverified_aliases, refusals, refused_before, with_names_in_use
 from apply.reconcile.steps import Steps
-from apply.reconcile.unconfigured import note_maps, noted_names, with_noted_names
+from apply.reconcile.transaction import Writing
+from apply.reconcile.unmanaged_maps import note_maps, noted_names, with_noted_names
 from apply.reconcile.verify import MAX_ERRORS, limited
-from apply.reconcile.writing import Writing
 from apply.volumes.in_use import InUse, NothingInUse
 from store.codes.host import (
     FOREIGN_OR_EDITED_FILE,

@@ -11,25 +11,25 @@ from typing import Protocol
 
 import msgspec
 
+from apply.cells.apply_outcome import ApplyError
 from apply.files.allow_list_file import read
 from apply.files.dropins import DropIns, Reach
 from apply.files.friendly_names import names_kept
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.files.render import FRIENDLY, MAIN, RenderedFile
-from apply.health.outcome import ApplyError
 from apply.host.threads import uninterrupted
 from apply.host.udev import Triggers
 from apply.multipathd.control import Daemon, ReconfigureFailed
 from apply.multipathd.topology import Live
+from apply.reconcile.allow_list_ownership import Ownership
 from apply.reconcile.attempt import Attempt, intent, neutral_main
-from apply.reconcile.ledger import Ledger
-from apply.reconcile.ownership import Ownership
+from apply.reconcile.journal_store import Ledger
 from apply.reconcile.verify import Findings, Wanted, verify
 from store.codes.host import UDEV_NOT_TOLD
 
 
 class ReconfigureGuard(Protocol):
-    """The hooks around each `reconfigure`: see `apply.reconcile.maps.guard`."""
+    """The hooks around each `reconfigure`: see `apply.reconcile.maps.reconfigure_guard`."""
 
     async def before(self, attempt: Attempt) -> None: ...
 

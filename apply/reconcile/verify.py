@@ -9,11 +9,11 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import PurePath
 
-from apply.by_key import ByKey
+from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
 from apply.files.render import OVERRIDES
 from apply.health.classify import PathClass, is_usable, path_classes
-from apply.health.outcome import ApplyError
+from apply.memo import ByKey
 from apply.multipathd.topology import Live, Map
 from apply.reconcile.plan import sorted_names
 from apply.syntax.keywords import SYNONYMS

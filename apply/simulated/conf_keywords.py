@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
-from apply.options.expressions import compile_rule
+from apply.options.posix_regex import compile_rule
 
 INT_MAX = 2**31 - 1
 UINT_MAX = 2**32 - 1

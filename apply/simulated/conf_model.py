@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import NamedTuple
 
-from apply.options.expressions import Rule, compile_rule
+from apply.options.posix_regex import Rule, compile_rule
 from apply.simulated.conf_keywords import (
     DEAD_INTERVAL,
     DEVICE,

@@ -12,10 +12,10 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Protocol
 
-from apply.options.expression_tree import ExpressionError
-from apply.options.expressions import read_rule
 from apply.options.multipath import DEFAULTS_ONLY, PER_MAP
 from apply.options.option import Option, Scope, Version
+from apply.options.posix_regex import read_rule
+from apply.options.posix_regex_parser import ExpressionError
 from apply.options.problems import cannot_be, shown
 from apply.options.tables import REFUSED, TABLES
 from apply.options.values import Choice, Features, Selector, ValueType

@@ -1,15 +1,15 @@
 """The free-form overrides: refused where multipathd would break on them.
 
 It only warns of a broken file, and then runs without what it did not understand. What is said here depends on the text alone, so that every
-node says the same; what the text does to this cluster's LUNs and options, `apply.config.overrides_effects` tells.
+node says the same; what the text does to this cluster's LUNs and options, `apply.config.checks.overrides` tells.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
-from apply.options.expressions import read_rule
 from apply.options.lookup import canonical_name
+from apply.options.posix_regex import read_rule
 from apply.options.problems import Problem, shown
 from apply.options.tables import PINNED, REFUSED
 from apply.syntax.keywords import FILE, SYNONYMS, Effect, Expression, KnownSection, nearest

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Protocol
 
-from apply.host.programs import HostPrograms, Programs
+from apply.host.run_command import HostPrograms, Programs
 from apply.host.sysfs import Sysfs
 from store.errors import UnavailableError
 

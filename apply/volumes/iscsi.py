@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from apply.host.iscsi_sessions import sessions
-from apply.host.programs import Output, Programs
+from apply.host.run_command import Output, Programs
 from apply.volumes import chap_file
 from apply.volumes.chap_file import Chap, ChapFile
 from apply.volumes.iscsi_records import discovery_records, put, replaced_settings, session_records

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import msgspec
 
-from apply.host.programs import Output, Programs
-from apply.volumes.groups import AUTOACTIVATION, FIELDS, Report, parse_report
+from apply.host.run_command import Output, Programs
 from apply.volumes.usage import kind_of
+from apply.volumes.vg_report import AUTOACTIVATION, FIELDS, Report, parse_report
 from store.codes.storages import LVM_FAILED, LVM_GARBAGE, PROBE_FAILED
 from store.errors import UnavailableError
 

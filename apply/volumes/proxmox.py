@@ -13,7 +13,7 @@ from apply.cells.storage import PROXMOX_PREFIX, GroupDetail
 from apply.config.model import Model, Storage
 from apply.host.path_identity import PathKind, parse
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link
-from apply.volumes.group_health import Known, group_cell
+from apply.volumes.vg_health import Known, group_cell
 from store.codes.entry import Code
 from store.codes.maps import NOT_REPORTED
 from store.codes.storages import LVM_IGNORES_MAP, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING, PROXMOX_NO_SESSION

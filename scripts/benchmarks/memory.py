@@ -16,7 +16,7 @@ from agent.picture.cell_view import row_json
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
 from apply.health.maps.derive import Memory, derive
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 from apply.multipathd.topology import Map, Path, PathGroup, Topology
 from gossip.engine import Engine
 from gossip.events import Effect, Send

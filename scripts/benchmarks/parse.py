@@ -15,10 +15,10 @@ from apply.config.model import Lun, Model, OwnDefaults
 from apply.files.main_file import MainFile
 from apply.health.collect import Context, HealthCollector
 from apply.health.maps.derive import Memory, derive
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, Live, parse, parse_paths, parse_sizes
-from apply.reconcile.maps.differences import differences
+from apply.reconcile.maps.drift import differences
 from apply.syntax.reader import read
 from scripts.benchmarks.rig import say, scratch
 from scripts.benchmarks.table import Judged, Row, Target

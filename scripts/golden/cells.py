@@ -16,20 +16,20 @@ from agent.picture.brief_rows import brief_cell
 from agent.picture.cell_view import cell_json, map_json
 from agent.picture.reach import Reach, reach_cell
 from agent.reports.status import apply_json
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.expected_portals import Target
 from apply.config.model import Lun, Model, OwnDefaults, Storage
-from apply.health.expected import Acceptance, Baseline, accept
+from apply.health.baseline import Acceptance, Baseline, accept
 from apply.health.maps.derive import Memory, derive
-from apply.health.maps.view import HostView
-from apply.health.nvme import Controller, Namespace, Subsystem, observe_nvme
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
+from apply.health.maps.inputs import HostView
+from apply.health.nvme.cells import Controller, Namespace, Subsystem, observe_nvme
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.facts import DaemonFacts, facts_cell
 from apply.multipathd.topology import Map, Path, PathGroup, Seen, Topology
-from apply.volumes.group_health import Known, group_cell
-from apply.volumes.groups import Device, Report, VolumeGroup
+from apply.volumes.vg_health import Known, group_cell
+from apply.volumes.vg_report import Device, Report, VolumeGroup
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, Cell, not_seen, pack
 from store.health.matrix import Reporter, show_cell
 

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import msgspec
 
+from apply.health.baseline import Baseline, DiskRecord, encode
 from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX, confirmation_options, size_options
 from apply.health.disk_identity import Confirmation
-from apply.health.expected import Baseline, DiskRecord, encode
 from store.codes.maps import LUN_SHRUNK
 
 WWID = "3600140500000000a0000000000000001"

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from apply.health.expected import Baseline, encode
-from apply.health.nvme_namespaces import Present, learn
+from apply.health.baseline import Baseline, encode
+from apply.health.nvme.namespaces import Present, learn
 
 CONTROLLER = "nvme:tcp:10.0.1.5>10.0.1.10:4420"
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from apply.files.header import headed
-from apply.files.written_record import Written, encode_written
+from apply.files.ownership_file import Written, encode_written
 
 HOST = "0123456789abcdef0123456789abcdef"
 WRITTEN = Written(7, {"90-pathmesh.conf": "ab" * 32}, {"3600a": "vmpool-a", "3600b": "3600b"})

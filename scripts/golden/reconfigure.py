@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import msgspec
 
 from apply.reconcile.maps.disabled_queueing import NotQueueing
-from apply.reconcile.maps.guard import LastReconfigure
+from apply.reconcile.maps.reconfigure_guard import LastReconfigure
 
 
 def reconfigure_files() -> Iterator[tuple[str, bytes]]:

@@ -6,8 +6,8 @@ from typing import Any
 
 from agent.judgement.cluster import Evidence, Judgement, judge
 from agent.judgement.rows import JUDGES, judged_rows
+from apply.cells.apply_outcome import BEHIND_SECONDS
 from apply.cells.storage import PROXMOX_PREFIX
-from apply.health.outcome import BEHIND_SECONDS
 from store.codes.entry import Code
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell, pack
 from store.health.matrix import Expectation, Reporter, Row, Sources

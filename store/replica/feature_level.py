@@ -16,7 +16,7 @@ from store.replica.edits import CHANGE, LATE, RESOLVE
 FIRST = 1
 """The level of a cluster in which nobody has raised it."""
 SETTINGS_REACH_LUNS = 2
-"""From this level on what `defaults` set is in effect on every LUN of the configuration: see `apply.config.placing`."""
+"""From this level on what `defaults` set is in effect on every LUN of the configuration: see `apply.config.defaults_placement`."""
 TO_ALL_THAT_KNOW = 2
 """From this level on options go to all releases of multipath-tools that know them; before, some releases did not get some of them."""
 VALUES_STAY = 2

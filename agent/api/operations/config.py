@@ -30,14 +30,14 @@ from agent.edits.writer import AT_ONCE, Change, Expected, Refused, problem_json
 from agent.node import Node
 from agent.picture.config_view import ConfigView
 from agent.picture.lun_names import lun_names
-from apply.config.importing.kinds import Kind, instead
+from apply.config.checks.validate import canonical
+from apply.config.importing.detect_format import Kind, instead
 from apply.config.importing.own_format import all_issues, places
-from apply.config.validate import canonical
 from apply.options.lookup import storage_scope
+from apply.options.normalize import option_name, option_texts
 from apply.options.option import Scope
 from apply.options.problems import Problem
 from apply.options.tables import TABLES
-from apply.options.written import option_name, option_texts
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Document, Options, config_keys, is_config_key
 from store.errors import UsageError
 from store.limits import limit

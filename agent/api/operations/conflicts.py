@@ -14,7 +14,7 @@ from agent.edits.past import Before
 from agent.node import Node
 from agent.picture.cell_view import iso
 from agent.picture.lun_names import lun_names
-from apply.options.written import option_texts
+from apply.options.normalize import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.replica.audit_user import person_of

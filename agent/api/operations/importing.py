@@ -15,12 +15,12 @@ from agent.edits.lun_references import headers_by_wwid, places_by_wwid
 from agent.edits.placing import placed
 from agent.edits.writer import Expected, Refused, problem_json
 from agent.node import Node
-from apply.config.effects import effects, named
-from apply.config.importing.bounds import check_size
-from apply.config.importing.kinds import Kind, kind_of, read_file
+from apply.config.effective_changes import effects, named
+from apply.config.host_facts import Hosts
+from apply.config.importing.detect_format import Kind, kind_of, read_file
 from apply.config.importing.own_format import Sections, merged
+from apply.config.importing.size_limits import check_size
 from apply.config.model import Model
-from apply.config.sightings import Hosts
 from apply.options.problems import Problem
 from store.codes.entry import Severity
 from store.document import OVERRIDES, WWID_PREFIX

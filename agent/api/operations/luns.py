@@ -20,7 +20,7 @@ from agent.picture.cell_view import cell_json, map_json
 from agent.picture.lun_names import lun_names
 from agent.reports.status import lun_json
 from agent.reports.subsystems import find_namespace, subsystem_json
-from apply.health.visible import is_local
+from apply.health.unconfigured_luns import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import ShownCell
 

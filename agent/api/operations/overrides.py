@@ -12,8 +12,8 @@ from agent.edits.draft_preview import preview_of
 from agent.edits.emptying import check_overrides_replaced
 from agent.edits.writer import Change, Expected, Refused, Written, problem_json
 from agent.node import Node
-from apply.config.importing.kinds import Kind, instead
-from apply.config.validate import check_overrides
+from apply.config.checks.validate import check_overrides
+from apply.config.importing.detect_format import Kind, instead
 from apply.syntax.lexer import own_words
 from store.document import OVERRIDES, Changes, Document
 from store.errors import UsageError

@@ -10,17 +10,17 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from apply.config.checks.validate import check_edit
+from apply.config.host_facts import Hosts
 from apply.config.importing.merging import combined, lacking, rendered
 from apply.config.model import build
+from apply.config.model_cache import Build
 from apply.config.reservations import KEY_PER_NODE, ONE_KEY
-from apply.config.shared_models import Build
-from apply.config.sightings import Hosts
-from apply.config.validate import check_edit
 from apply.options.lookup import find, tool_value
+from apply.options.normalize import option_name, option_value
 from apply.options.option import Scope
 from apply.options.problems import Problem
 from apply.options.tables import PINNED, TABLES
-from apply.options.written import option_name, option_value
 from apply.options.wwid import check_wwid, read_wwid
 from apply.syntax.keywords import FILE, Effect, KnownSection, nearest
 from apply.syntax.lexer import is_brace, lines, tokenise

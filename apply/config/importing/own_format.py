@@ -8,9 +8,9 @@ from itertools import islice
 from typing import Any
 
 from apply.options.lookup import storage_scope
+from apply.options.normalize import option_name, option_texts, option_value
 from apply.options.option import Scope
 from apply.options.problems import Problem, shown
-from apply.options.written import option_name, option_texts, option_value
 from store.codes.entry import Severity
 from store.document import DEFAULTS, STORAGE_PREFIX, WWID_PREFIX, Changes, Document, Options, config_keys
 from store.errors import UsageError, listed

@@ -6,10 +6,10 @@ That file stays Proxmox VE's, and LUNs, defaults and other storages stay as they
 
 from collections.abc import Mapping
 
+from apply.config.host_facts import Hosts
 from apply.config.importing.multipath_conf import Imported, Settle, Settled, settle
 from apply.config.model import build
-from apply.config.shared_models import Build
-from apply.config.sightings import Hosts
+from apply.config.model_cache import Build
 from apply.options.wwid import read_wwid
 from apply.syntax.reader import Statement
 from apply.syntax.storage_cfg import ProxmoxStorage, lun_link, read_storage_cfg

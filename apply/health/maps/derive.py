@@ -12,14 +12,14 @@ from typing import NamedTuple, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from apply.health.baseline import Baseline, agree, expire, forget, observe, prefer, rest
 from apply.health.classify import PathMemory, is_at_rest
-from apply.health.expected import Baseline, agree, expire, forget, observe, prefer, rest
 from apply.health.holddown import Shown, as_shown, hold, show, with_history
-from apply.health.maps.absent import absent_cell, unknown_cell
-from apply.health.maps.disk import Disk, look
-from apply.health.maps.present import present_cell
-from apply.health.maps.risks import update_record
-from apply.health.maps.view import HostView
+from apply.health.maps.disk_risks import update_record
+from apply.health.maps.existing_map import present_cell
+from apply.health.maps.inputs import HostView
+from apply.health.maps.missing_map import absent_cell, unknown_cell
+from apply.health.maps.same_disk import Disk, look
 from apply.health.observation import NOT_OBSERVED, MapView, Observed, PathKey, observe_maps
 from apply.health.path_history import recovery_time
 from store.codes.host import DAEMON_DOWN, DAEMON_GARBAGE, NOT_INSTALLED

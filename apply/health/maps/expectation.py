@@ -4,9 +4,9 @@ from collections.abc import Collection
 
 from apply.config.expected_portals import expected_portals, missing_portals
 from apply.config.model import Lun
+from apply.health.baseline import Baseline, Compared, compare, usual
 from apply.health.classify import PathExpectation
-from apply.health.expected import Baseline, Compared, compare, usual
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 
 
 def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, present: Collection[str] = ()) -> PathExpectation:

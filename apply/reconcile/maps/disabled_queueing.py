@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from apply.multipathd.snapshot import MapState
-from apply.options.expressions import compile_rule
+from apply.options.posix_regex import compile_rule
 from apply.syntax.reader import Statement
 
 

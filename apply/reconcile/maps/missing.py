@@ -2,9 +2,9 @@
 
 from collections.abc import Awaitable, Callable, Collection
 
-from apply.health.outcome import ApplyError
+from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.control import Daemon
-from apply.reconcile.maps.guard import MapGuard
+from apply.reconcile.maps.reconfigure_guard import MapGuard
 from apply.reconcile.maps.sizes import sizes_differ
 from store.codes.host import WWID_CREATE_FAILED
 from store.document import beyond

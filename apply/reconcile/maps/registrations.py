@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from apply.by_key import ByKey, found_in
+from apply.cells.apply_outcome import ApplyError
 from apply.files.main_file import MainFile
-from apply.health.outcome import ApplyError
+from apply.memo import ByKey, found_in
 from apply.multipathd.client import CommandFailed
 from apply.multipathd.topology import Live
 from apply.syntax.same_value import same_value

@@ -5,8 +5,8 @@ Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, a
 
 from collections.abc import Iterator, Mapping
 
+from apply.cells.apply_outcome import ApplyError
 from apply.files.render import OVERRIDES, text_of
-from apply.health.outcome import ApplyError
 from apply.multipathd.snapshot import MapState, PathState, Snapshot
 from apply.multipathd.topology import QUEUE
 from apply.reconcile.attempt import Attempt

@@ -7,7 +7,7 @@ than the map, multipathd shrinks the map. A path of size 0 belongs to an unmappe
 import shlex
 from collections.abc import Iterable, Mapping
 
-from apply.health.outcome import ApplyError
+from apply.cells.apply_outcome import ApplyError
 from apply.multipathd.snapshot import MapState, PathState, Snapshot
 from apply.reconcile.plan import sorted_names
 from store.codes.host import MAP_AT_RISK

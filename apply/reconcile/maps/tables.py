@@ -12,7 +12,7 @@ import msgspec
 
 from apply.health.classify import SERVING
 from apply.health.observation import MapView
-from apply.reconcile.maps.differences import left_queueing
+from apply.reconcile.maps.drift import left_queueing
 from store.limits import limit
 
 MAX_OWED = limit("maps_noted")

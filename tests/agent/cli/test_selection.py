@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from agent.cli.selection import LUN_STATES, NODE_STATES
-from apply.health.outcome import ApplyState
+from apply.cells.apply_outcome import ApplyState
 from store.health.matrix import CellState, RollUp
 
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from agent.disk.bootstrap import init
-from apply.health.nvme_sysfs import NvmeSysfs
+from apply.health.nvme.sysfs import NvmeSysfs
 from scripts.cluster.nodes import wait_for
 
 NQN = "nqn.2001-05.com.example:shelf"

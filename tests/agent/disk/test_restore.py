@@ -26,8 +26,8 @@ from agent.disk.restore import restore
 from agent.disk.restore_swap import key_files, put_key_files
 from agent.host import apply_loop, in_effect
 from agent.settings.file import Settings
-from apply.reconcile import ledger
-from apply.reconcile.maps import care
+from apply.reconcile import journal_store
+from apply.reconcile.maps import repair
 from gossip.join import tokens
 from store.database.export import snapshot
 from store.errors import PathmeshError
@@ -175,7 +175,7 @@ def test_neither_keys_nor_epoch_go_back(node: Settings, file: Path) -> None:
 
 
 def test_tokens_and_what_was_under_way_on_the_host_do_not_come_back(node: Settings, tmp_path: Path) -> None:
-    of_host = (ledger.KIND, ledger.OWNED, care.KIND, apply_loop._HOST, in_effect._KIND, applied_clock.RECORD_KIND)
+    of_host = (journal_store.KIND, journal_store.OWNED, repair.KIND, apply_loop._HOST, in_effect._KIND, applied_clock.RECORD_KIND)
     for kind in (*of_host, tokens.RECORD_KIND, "terms"):
         sql(node.node.state_dir, "INSERT INTO records VALUES (?, 'x', x'00')", kind)
     back_up(node, tmp_path / "backup")

@@ -7,9 +7,9 @@ import pytest
 
 from agent.edits.accept import accept
 from agent.judgement.rows import judged_rows
-from apply.health import expected
+from apply.health import baseline as expected
+from apply.health.baseline import Baseline
 from apply.health.collect import acceptance_of
-from apply.health.expected import Baseline
 from store.codes.table import TABLE
 from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Expectation, Reporter, Row, Sources

@@ -13,10 +13,10 @@ from agent.edits.draft import Known, draft, outcome, small_draft
 from agent.edits.writer import Expected
 from agent.picture.config_view import ConfigView
 from agent.picture.shared_texts import SharedTexts
-from apply.config import validate
+from apply.config.checks import validate
+from apply.config.host_facts import Array, NoHosts, Sighting
 from apply.config.model import build
-from apply.config.shared_models import SharedModels
-from apply.config.sightings import Array, NoHosts, Sighting
+from apply.config.model_cache import SharedModels
 from apply.files.line_diff import Piece, unified
 from store.document import config_keys
 from store.replica.edits import Edit

@@ -7,7 +7,7 @@ import pytest
 
 from agent.edits.hosts_seen import HostsSeen
 from apply.cells.node_facts import NodeFacts, VisibleLun
-from apply.config.sightings import Sighting
+from apply.config.host_facts import Sighting
 from apply.multipathd.topology import Live, Map, Topology
 from apply.syntax.reader import read
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, Cell

@@ -9,8 +9,8 @@ import pytest
 from agent.edits.history import History
 from agent.edits.rollout import newest, rollout
 from agent.edits.writer import Expected
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, told_clock
 from apply.cells.multipath_apply import APPLIED_CLOCK
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell, told_clock
 from store.document import WWID_PREFIX
 from store.errors import UsageError
 from store.health.cells import MULTIPATH_APPLY, Cell

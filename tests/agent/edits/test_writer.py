@@ -8,8 +8,8 @@ import pytest
 
 from agent.edits.emptying import NoSection
 from agent.edits.writer import ConflictOpen, Expected, Refused, StaleDigest
+from apply.config.host_facts import Array
 from apply.config.model import Model, build
-from apply.config.sightings import Array
 from store.document import OVERRIDES, WWID_PREFIX
 from store.errors import ConflictError, PathmeshError, UsageError
 from store.health.cells import MULTIPATH_MAP

@@ -16,7 +16,7 @@ from agent.events import sources as event_sources
 from agent.events.kinds import AGENT_STOPPED, KINDS
 from agent.events.log import EventLog
 from agent.events.sources import EventSources
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from gossip.events import Alarm, Publish
 from gossip.peers.failure_detector import Liveness
 from store.document import WWID_PREFIX

@@ -8,7 +8,7 @@ import pytest
 from agent.host.apply_loop import CHECK_SECONDS, ApplyLoop
 from agent.host.state import HostState
 from agent.settings.file import MultipathSettings
-from apply.health.outcome import ApplyOutcome, ApplyState
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.reconcile.backoff import FIRST_SECONDS, LONGEST_SECONDS
 from store.kv import MemoryRecords
 

@@ -15,9 +15,9 @@ from agent.host.poll_loop import BOOT_SECONDS, PollLoop
 from agent.host.state import HostState
 from agent.picture.maintenance import PREFIX, maintenance_value
 from agent.settings.file import MultipathSettings
+from apply.cells.apply_outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.cells.node_facts import NodeFacts
 from apply.health.collect import BASELINES
-from apply.health.outcome import APPLY_ID, ApplyOutcome, ApplyState
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND
 from store.document import WWID_PREFIX

@@ -13,8 +13,8 @@ from apply.cells.storage import ProxmoxStorages
 from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
 from apply.config.model import build
 from apply.syntax.storage_cfg import ProxmoxStorage
-from apply.volumes.group_health import Known
-from apply.volumes.groups import Device, Report, VolumeGroup
+from apply.volumes.vg_health import Known
+from apply.volumes.vg_report import Device, Report, VolumeGroup
 from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
 from store.kv import MemoryRecords
 from store.limits import limit

@@ -14,13 +14,13 @@ from agent.host.state import HostState
 from agent.host.storage_acts import StorageActs
 from agent.host.storage_loop import OLD_SECONDS, StorageLoop
 from agent.settings.file import MultipathSettings
+from apply.cells.apply_outcome import ApplyError
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import build
-from apply.health.outcome import ApplyError
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from apply.options.wwid import device_path
 from apply.volumes.checks import check_device
-from apply.volumes.groups import FIELDS
+from apply.volumes.vg_report import FIELDS
 from store.errors import PathmeshError
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Reporter

@@ -10,7 +10,7 @@ import pytest
 
 from agent.host import storage_cfg
 from agent.host.storage_cfg import OLD_AFTER, RECORDS, StorageCfg
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from store.errors import UnavailableError
 from store.kv import MemoryRecords
 

@@ -16,9 +16,9 @@ from agent.host.storage_loop import StorageLoop
 from agent.settings.file import MultipathSettings
 from apply.config.login_portals import Allowed
 from apply.config.model import build
-from apply.host.programs import HostPrograms
-from apply.volumes.groups import FIELDS
+from apply.host.run_command import HostPrograms
 from apply.volumes.usage import look
+from apply.volumes.vg_report import FIELDS
 from store.health.cells import MULTIPATH_MAP, STORAGE, Cell
 from store.health.matrix import Reporter
 

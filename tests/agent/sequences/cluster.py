@@ -27,8 +27,8 @@ from agent.host.poll_loop import PollLoop
 from agent.host.state import HostState
 from agent.picture.picture import Picture
 from agent.settings.file import GossipSettings, MultipathSettings, NodeSettings, Settings
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.health.collect import HealthCollector
-from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.host.path_facts import NoFacts
 from apply.simulated.commands import answer
 from apply.simulated.multipathd import Daemon

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from apply.config.validate import canonical, check_edit, check_overrides
+from apply.config.checks.validate import canonical, check_edit, check_overrides
 from store.codes.entry import Severity
 from store.section_config import parse
 

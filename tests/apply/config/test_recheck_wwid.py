@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from apply.config.host_facts import NOBODY, NoHosts
 from apply.config.model import build
 from apply.config.recheck_wwid import is_recommended, level_remarks
-from apply.config.sightings import NOBODY, NoHosts
 from apply.files.render import MAIN, keeping_overrides, render
 from apply.options.option import Version
 from apply.syntax.reader import read

@@ -4,14 +4,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apply.config.importing.host_lists import read_bindings, read_wwids
+from apply.config.checks.unseen_luns import with_suggestions
+from apply.config.importing.bindings_wwids import read_bindings, read_wwids
 from apply.config.model import build
-from apply.config.unseen import with_suggestions
 from apply.config.wwid_digits import WwidDigits
 from apply.options.wwid import read_wwid
 from store.errors import UsageError
+from tests.apply.config.checks.test_unseen_luns import Seeing, hints
 from tests.apply.config.test_lun_names import names
-from tests.apply.config.test_unseen import Seeing, hints
 
 A = "3600a098038314353763f505349676e35"
 SIBLING = "3600a098038314353763f505349676e36"

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from apply.files.host_paths import HostPaths
 from apply.files.initramfs import Initramfs
-from apply.files.places import HostPaths
 
 HOOK = "cp /etc/multipath/wwids $DESTDIR/etc/multipath/\n"
 WITH_DROP_INS = HOOK + "cp -r /etc/multipath/conf.d $DESTDIR/etc/multipath/\n"

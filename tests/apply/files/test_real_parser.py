@@ -12,7 +12,7 @@ from apply.options.option import Option, Scope
 from apply.options.tables import TABLES
 from apply.options.values import Choice, Features, Integer, Printable, ReservationKey, Selector, ValueType, YesNo
 from apply.options.wwid import AliasType
-from apply.syntax.chosen import chosen, set_for_array
+from apply.syntax.effective_value import chosen, set_for_array
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read
 from apply.syntax.same_value import same_value

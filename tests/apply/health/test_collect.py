@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
+from apply.health.baseline import Acceptance, Baseline, decode, encode
 from apply.health.collect import BASELINES, Context, HealthCollector, acceptance_of
-from apply.health.expected import Acceptance, Baseline, decode, encode
-from apply.health.nvme import Controller, Subsystem
-from apply.health.outcome import ApplyOutcome, ApplyState
+from apply.health.nvme.cells import Controller, Subsystem
 from apply.host.iscsi_sessions import IscsiSession
 from apply.host.path_facts import NoFacts
 from apply.multipathd.client import (

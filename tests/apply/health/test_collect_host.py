@@ -10,8 +10,8 @@ import pytest
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
 from apply.files.allow_list import HEADER
+from apply.health.baseline import Acceptance
 from apply.health.collect import Context, HealthCollector, acceptance_of
-from apply.health.expected import Acceptance
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve
 from store.health.cells import Cell

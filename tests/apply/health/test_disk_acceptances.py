@@ -3,10 +3,10 @@
 import json
 from pathlib import Path
 
+from apply.health.baseline import Baseline, DiskRecord, decode
 from apply.health.disk_acceptances import read_disk_acceptances
 from apply.health.disk_identity import Confirmation
-from apply.health.expected import Baseline, DiskRecord, decode
-from apply.health.maps.risks import DiskAcceptance
+from apply.health.maps.disk_risks import DiskAcceptance
 from store.codes.maps import LUN_SHRUNK
 
 GOLDEN = Path(__file__).parents[2] / "data/golden/disks-1"

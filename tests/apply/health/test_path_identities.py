@@ -5,7 +5,7 @@ from pathlib import Path as FilePath
 
 import pytest
 
-from apply.health.identity import identities
+from apply.health.identify_paths import identities
 from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import Path
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from apply.host.udev import AT_ONCE, NoUdev, Udev
 
 pytestmark = pytest.mark.anyio

@@ -345,7 +345,7 @@ async def test_a_conversation_goes_on_with_a_daemon_that_hangs_up_unless_it_was_
     async with server(tmp_path / "s", sends(frame(b"ok\0"))) as requests:
         with MultipathdClient(str(tmp_path / "s"), tmp_path).conversation() as daemon:
             assert [await daemon.ask(word) for word in "ab"] == ["ok", "ok"]
-            monkeypatch.setattr("apply.multipathd.listener.Listener.stopped", lambda _: True)
+            monkeypatch.setattr("apply.multipathd.socket_activation.Listener.stopped", lambda _: True)
             with pytest.raises(DaemonDown, match="is stopped"):
                 await daemon.ask("c")
     assert requests == [b"a\0", b"b\0"]

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
 from apply.health.maps.derive import Derived, Memory, derive
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 from apply.multipathd.topology import parse, parse_paths
 from store.health.cells import Cell, content_hash
 

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyOutcome
 from apply.config.model import Lun, Model
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.files.render import render
-from apply.health.outcome import ApplyOutcome
 from apply.multipathd.control import Timing
 from apply.reconcile.attempt import Preview
 from apply.reconcile.plan import Desired

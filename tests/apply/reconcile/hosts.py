@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Self
 
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve
 

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
+from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.allow_list import HEADER
-from apply.health.outcome import ApplyState
 from apply.reconcile.plan import Desired
 from tests.apply.reconcile.test_host import HAND, IMPATIENT, A, B, C, Crash, Host, desired, dying_at
 

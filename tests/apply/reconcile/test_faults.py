@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.allow_list import HEADER
 from apply.files.allow_list_file import read
 from apply.files.dropins import DropIns
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN, RenderedFile, render
-from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.multipathd.client import (
     CommandFailed,
     DaemonDown,
@@ -28,7 +28,7 @@ from apply.multipathd.client import (
     NotInstalled,
 )
 from apply.multipathd.control import Timing
-from apply.reconcile.ledger import Ledger
+from apply.reconcile.journal_store import Ledger
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from apply.simulated.server import serve

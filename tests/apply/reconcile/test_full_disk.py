@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
 from apply.files.render import MAIN
-from apply.health.outcome import ApplyState
 from apply.multipathd.client import CommandFailed
 from store.errors import UnavailableError
 

@@ -13,16 +13,16 @@ from typing import Any
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Model
 from apply.files.allow_list import HEADER
 from apply.files.allow_list_file import read
 from apply.files.header import with_body
-from apply.files.places import HostPaths
+from apply.files.host_paths import HostPaths
 from apply.files.render import MAIN, OVERRIDES, Rendered, RenderedFile, render
-from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.multipathd.control import Daemon, Timing
 from apply.reconcile.journal import Remembered
-from apply.reconcile.ledger import Ledger
+from apply.reconcile.journal_store import Ledger
 from apply.reconcile.plan import Desired
 from apply.reconcile.reconciler import Reconciler
 from store.failpoints import FAILPOINTS

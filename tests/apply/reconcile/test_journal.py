@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.files.allow_list import AllowList
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.reconcile.journal import Appending, CommittedFiles, Journal, Owned, Remembered, settle, torn
-from apply.reconcile.ledger import KIND, OWNED, Ledger
+from apply.reconcile.journal_store import KIND, OWNED, Ledger
 from store.kv import MemoryRecords
 
 BEFORE = b"# header\n/360hand/\n"

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
+from apply.cells.apply_outcome import ApplyState
 from apply.config.model import Lun
+from apply.files.ownership_file import WrittenRecord
 from apply.files.render import MAIN
-from apply.files.written_record import WrittenRecord
-from apply.health.outcome import ApplyState
-from apply.reconcile.ledger import Ledger
+from apply.reconcile.journal_store import Ledger
 from store.kv import MemoryRecords
 
 pytestmark = pytest.mark.anyio

@@ -9,7 +9,7 @@ from apply.files.main_file import MainFile
 from apply.multipathd.topology import Live, Map, PathGroup, Seen, Topology
 from apply.multipathd.topology import Path as DevPath
 from apply.reconcile.preflight import taken_names
-from apply.reconcile.unconfigured import affected_maps
+from apply.reconcile.unmanaged_maps import affected_maps
 from apply.reconcile.verify import MAX_ERRORS, Wanted, verify, working_maps
 from apply.syntax.reader import read
 

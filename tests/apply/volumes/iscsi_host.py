@@ -5,7 +5,7 @@ It shares no code with what it checks, and says to a target what its record says
 
 from pathlib import Path
 
-from apply.host.programs import Output
+from apply.host.run_command import Output
 
 AUTH = "node.session.auth."
 DISCOVERY = "discovery.sendtargets."

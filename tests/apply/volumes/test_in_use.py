@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apply.host import programs
-from apply.host.programs import HostPrograms
+from apply.host import run_command
+from apply.host.run_command import HostPrograms
 from apply.volumes import in_use as inuse
 from apply.volumes.in_use import HostInUse, NothingInUse
 
@@ -203,10 +203,10 @@ async def test_a_probe_that_cannot_be_started_counts_as_in_use(root: Path) -> No
 
 async def test_a_probe_that_does_not_end_counts_as_in_use_and_holds_nobody_up(root: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One in the kernel's hands takes no signal: the test leaves the signal out."""
-    kill = programs._kill
+    kill = run_command._kill
     left: list[Any] = []
-    monkeypatch.setattr(programs, "_kill", left.append)
-    monkeypatch.setattr(programs, "DYING_SECONDS", 0.1)
+    monkeypatch.setattr(run_command, "_kill", left.append)
+    monkeypatch.setattr(run_command, "DYING_SECONDS", 0.1)
     monkeypatch.setattr(inuse, "PROBE_SECONDS", 0.5)
     guard = HostInUse(root, dmsetup(root, "exec sleep 60"))
     async with asyncio.timeout(20):

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from apply.host.programs import HostPrograms
+from apply.host.run_command import HostPrograms
 from apply.volumes.iscsi import MEANINGS, login
 from store.codes.table import advice
 from store.errors import UnavailableError

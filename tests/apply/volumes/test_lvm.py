@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from apply.host.programs import SEARCH, HostPrograms
-from apply.volumes.groups import FIELDS
+from apply.host.run_command import SEARCH, HostPrograms
 from apply.volumes.lvm import PLAIN_REPORT, Lvm
+from apply.volumes.vg_report import FIELDS
 from store.errors import UnavailableError
 
 pytestmark = pytest.mark.anyio

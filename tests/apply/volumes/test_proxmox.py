@@ -6,9 +6,9 @@ import pytest
 
 from apply.config.model import Model, build
 from apply.syntax.storage_cfg import ProxmoxStorage
-from apply.volumes.group_health import Known
-from apply.volumes.groups import Device, Report, VolumeGroup
 from apply.volumes.proxmox import Fares, Sight, fares, is_one, is_wanted, named_lun
+from apply.volumes.vg_health import Known
+from apply.volumes.vg_report import Device, Report, VolumeGroup
 from store.health.cells import MULTIPATH_MAP, Cell
 
 A, B, LOCAL = "3624a9370e92ace0b12e941bf000cb4d5", "3600a098038314353763f505349676e35", "35000c500a1b2c3d4"

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.config.host_facts import NOBODY
 from apply.config.importing.merging import combined, lacking
 from apply.config.importing.multipath_conf import read_multipath_conf, settle
-from apply.config.sightings import NOBODY
 from apply.syntax.overrides import check
 from apply.syntax.reader import Statement, read
 from store.codes.entry import Severity

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.config.checks.validate import check_edit, refused
+from apply.config.host_facts import NOBODY
 from apply.config.importing.multipath_conf import Imported, is_multipath_conf, read_multipath_conf, settle
 from apply.config.model import build
 from apply.config.reservations import shared_keys
-from apply.config.sightings import NOBODY
-from apply.config.validate import check_edit, refused
 from store.codes.entry import Severity
 from store.section_config import write
 

@@ -7,13 +7,13 @@ from typing import Any
 import msgspec
 import pytest
 
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
 from apply.cells.multipath_map import ToldAcceptance
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun
-from apply.health.expected import Acceptance, Baseline, accept
+from apply.health.baseline import Acceptance, Baseline, accept
 from apply.health.maps.derive import Derived
-from apply.health.maps.view import HostView
-from apply.health.outcome import ApplyError, ApplyOutcome, ApplyState
+from apply.health.maps.inputs import HostView
 from apply.multipathd.topology import Map, Path, PathGroup, Topology, parse, parse_paths
 from store.health.cells import content_hash
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, model, only, poll, view

@@ -6,9 +6,9 @@ import pytest
 
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Model, build
-from apply.health.expected import Acceptance, Baseline, accept
+from apply.health.baseline import Acceptance, Baseline, accept
 from apply.health.maps.derive import Memory, derive
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import Map, Path, PathGroup, Topology
 from store.health.cells import Cell

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apply.health.expected import Acceptance, Baseline, accept, prefer
+from apply.health.baseline import Acceptance, Baseline, accept, prefer
 from apply.multipathd.topology import PathGroup
 from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, only, poll, view
 

@@ -9,14 +9,14 @@ import msgspec
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.config.model import Lun, Storage
+from apply.health.baseline import Baseline
 from apply.health.disk_identity import Confirmation
-from apply.health.expected import Baseline
 from apply.health.maps.derive import Memory, Rest, derive
-from apply.health.maps.risks import DiskAcceptance
-from apply.health.maps.view import same_for_health
+from apply.health.maps.disk_risks import DiskAcceptance
+from apply.health.maps.inputs import same_for_health
 from apply.health.observation import NOT_OBSERVED
-from apply.health.outcome import ApplyOutcome, ApplyState
 from apply.host.path_facts import IscsiPortal, NoFacts
 from apply.multipathd.topology import Path, parse_paths
 from store.codes.maps import MAP_DIFFERS

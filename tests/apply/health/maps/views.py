@@ -5,9 +5,9 @@ from typing import Any
 
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
-from apply.health.expected import Baseline
+from apply.health.baseline import Baseline
 from apply.health.maps.derive import Derived, Memory, derive
-from apply.health.maps.view import HostView
+from apply.health.maps.inputs import HostView
 from apply.multipathd.topology import Map, Path, PathGroup, Topology
 from store.health.cells import Cell
 

@@ -1,0 +1,1 @@
+"""Validation of configuration edits: errors that reject an edit, and warnings."""

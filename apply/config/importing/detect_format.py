@@ -1,0 +1,126 @@
+"""What kind of file a text is: known by its content, never by its name."""
+
+import re
+from collections.abc import Mapping
+from enum import Enum
+from functools import partial
+
+from apply.config.importing.bindings_wwids import read_bindings, read_wwids
+from apply.config.importing.multipath_conf import LOOSE, Settle, is_multipath_conf, read_multipath_conf, settle
+from apply.config.importing.own_format import Sections, read_json, read_section_config
+from apply.config.importing.proxmox import read_proxmox
+from apply.config.importing.size_limits import check_sections, check_size
+from apply.options.lookup import STORAGE_TYPES, storage_scope
+from apply.options.normalize import option_name
+from apply.options.tables import TABLES
+from apply.syntax import lexer
+from apply.syntax.keywords import FILE
+from apply.syntax.reader import read
+from apply.syntax.storage_cfg import TYPES as PROXMOX_TYPES
+from store import section_config
+from store.text_decoding import OwnWords, remark, settled
+
+
+class Kind(Enum):
+    """The files that are known, each as answers call it and as people do."""
+
+    MULTIPATH_CONF = "multipath.conf", "a multipath.conf"
+    SECTION_CONFIG = "section-config", "a SectionConfig file"
+    JSON = "json", "JSON of Pathmesh"
+    BINDINGS = "bindings", "/etc/multipath/bindings"
+    WWIDS = "wwids", "/etc/multipath/wwids"
+    STORAGE_CFG = "storage.cfg", "a storage.cfg of Proxmox VE"
+
+    def __init__(self, code: str, words: str) -> None:
+        self.code = code
+        self.words = words
+
+
+_OWN_WORDS: Mapping[Kind, OwnWords] = {
+    Kind.MULTIPATH_CONF: lexer.own_words,
+    Kind.SECTION_CONFIG: section_config.own_words,
+    Kind.STORAGE_CFG: section_config.own_words,
+}
+_TOP = frozenset({*FILE.sections, "devnode_blacklist", *LOOSE})
+_JSON = re.compile(r"\s*(?:\{|\[\s*[\[{\]])")
+_HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
+_OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
+"""Only we have it, so the rest of the line may be wrong."""
+_PROPERTY = re.compile(r"[ \t]+([^ \t=:]+)")
+_PLUGIN_HEADER = re.compile(r"[a-z][a-z0-9_-]*: +[A-Za-z][\w.-]*")
+_PROXMOX_PROPERTY = re.compile(r"[ \t]+(?:content +[a-z,]+|shared(?: +[01])?)")
+"""Properties that storages of every type have. They identify a storage.cfg that contains only the storages of plugins."""
+_PROXMOX_VOLUME = re.compile(r"\.(?:scsi|dm-uuid-mpath)-")
+_OURS = frozenset(STORAGE_TYPES) | {"defaults", "wwid"}
+_LISTED = re.compile(r"#?/[^/\s]+/")
+_BOUND = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|eui\.|uuid\.|nvme\.)[!-~]{8,}")
+
+
+def kind_of(text: str) -> Kind | None:
+    """What a text is; None for anything else, and for one that says nothing."""
+    if _JSON.match(text):
+        return Kind.JSON
+    rows = [line.rstrip() for line in text.split("\n")]
+    said = [line for line in rows if line.strip() and not line.lstrip().startswith("#")]
+    if any(_LISTED.fullmatch(line) for line in rows) and all(_LISTED.fullmatch(line) for line in said):
+        return Kind.WWIDS
+    if is_multipath_conf(text):
+        top = list(read(text).sections())
+        known = sum(section.keyword in _TOP for section in top)
+        return Kind.MULTIPATH_CONF if 2 * known >= len(top) and known else None  # lvm.conf has `devices`, too
+    if (kind := _sections_of(rows)) is not None:
+        return kind
+    if said and 2 * sum(_BOUND.fullmatch(line.strip()) is not None for line in said) > len(said):
+        return Kind.BINDINGS
+    return None
+
+
+def instead(text: str, wanted: Kind) -> str:
+    """What to do with a text that could not be read as the `wanted` kind, if it is another; "" if it is none that is known."""
+    kind = kind_of(text)
+    return "" if kind in (None, wanted) else f"this is {kind.words}: take it over with `pathmesh config import FILE`"
+
+
+def _sections_of(rows: list[str]) -> Kind | None:
+    """Whose sections these are, for both have the same form: Proxmox VE's if there is a type or an option that only it has."""
+    types = {match[1].lower() for line in rows if (match := _HEADER.fullmatch(line) or _OWN_HEADER.match(line))}
+    if types & (_OURS - PROXMOX_TYPES):
+        return Kind.SECTION_CONFIG
+    if types - _OURS and types & PROXMOX_TYPES:
+        return Kind.STORAGE_CFG
+    options = {option_name(match[1]) for line in rows if (match := _PROPERTY.match(line)) and not match[1].startswith("#")}
+    if not types & _OURS:
+        is_plugin = any(map(_PLUGIN_HEADER.fullmatch, rows)) and any(map(_PROXMOX_PROPERTY.fullmatch, rows))
+        return Kind.STORAGE_CFG if is_plugin else None
+    known = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
+    return Kind.STORAGE_CFG if options - known or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
+
+
+def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
+    """What a file of that kind brings. Raises UsageError for one that cannot be used, with all that is wrong.
+
+    The text may have bytes in it that are not UTF-8 (see `store.text_decoding.undecided`): only the kind tells where its comments are.
+    """
+    text = settled(text, _OWN_WORDS.get(kind, remark))
+    match kind:
+        case Kind.MULTIPATH_CONF:
+            return _multipath_conf(text)
+        case Kind.BINDINGS:
+            return read_bindings(text)
+        case Kind.WWIDS:
+            return read_wwids(text)
+        case Kind.STORAGE_CFG:
+            return read_proxmox(text, node_count)
+        case Kind.JSON:
+            found = read_json(text)
+            if not isinstance(found, str):
+                return found
+            check_size(found)  # in JSON, the whole text was one line
+            return _multipath_conf(found)
+        case Kind.SECTION_CONFIG:
+            return read_section_config(text)
+
+
+def _multipath_conf(text: str) -> Settle:
+    check_sections(text)
+    return partial(settle, read_multipath_conf(text))

@@ -1,0 +1,99 @@
+"""The cell of a map that is expected here and that multipathd does not have, or of which nothing is known. Pure."""
+
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from apply.cells.apply_outcome import ApplyState
+from apply.cells.multipath_map import MapDetail, UnknownMap, no_paths
+from apply.config.expected_portals import leads_to_session
+from apply.health.baseline import Baseline
+from apply.health.holddown import Shown
+from apply.health.maps.expectation import expectation
+from apply.health.maps.inputs import HostView
+from apply.health.maps.same_disk import array_name
+from apply.multipathd.topology import Topology
+from store.codes.entry import Code
+from store.codes.host import DAEMON_GARBAGE, PRUNE_DEFERRED, WWID_BLACKLISTED, WWID_CREATE_FAILED
+from store.codes.maps import (
+    APPLY_IN_PROGRESS,
+    BLACKLISTED,
+    CREATE_FAILED,
+    DAEMON_STARTING,
+    NOT_ASSEMBLED,
+    NOT_VISIBLE,
+    SESSION_WITHOUT_PATH,
+)
+from store.health.cells import MULTIPATH_MAP, Cell
+
+PENDING_SECONDS = 60.0
+"""How long a LUN may take from entering the allow-list, or from the beginning of an apply, or while the daemon starts, to having a map."""
+_WAS_THERE = frozenset({"healthy", "degraded", "failed"})
+
+
+def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baseline, before: Shown | None, busy_since: float | None) -> Cell:
+    """The cell of a map that is expected here and not in the answer. A map that was missing already is excused by nothing that goes on."""
+    if wwid in topology.unreadable or not topology.complete:
+        return unknown_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
+    lun = view.model.luns.get(wwid)
+    seen = view.seen.get(wwid)
+    expected, record = expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
+    detail = MapDetail(
+        alias=lun.alias if lun else None,
+        vendor=array_name(seen.vendor) if seen else "",
+        product=array_name(seen.product) if seen else "",
+        size_bytes=seen.size_bytes if seen else None,
+        allowed=True,
+        paths={**no_paths(), "visible": len(seen.hcil) if seen else 0, "expected": expected.count, "expected_source": expected.source},
+        missing_paths=sorted(expected.names),
+        flags=[
+            *record.risks,
+            *([SESSION_WITHOUT_PATH] if leads_to_session(expected.names, view.sessions) else []),
+        ],
+        serials=list(record.serials) or UNSET,
+        confirmed_serials=sorted(view.disk_acceptance(wwid).confirmation.serials) or UNSET,
+        baseline=list(baseline.identities),
+        acked=baseline.told_acceptance(),
+    ).told()
+    missed = before is not None and before.state == "missing"
+    new = _recent(view, view.allowed_since.get(wwid, float("-inf"))) and (before is None or before.state not in _WAS_THERE)
+    if (new or _applying(view)) and not missed:
+        return Cell(MULTIPATH_MAP, wwid, "pending", (APPLY_IN_PROGRESS,), detail, {}, view.wall)
+    if busy_since is not None and view.now - busy_since < PENDING_SECONDS and not missed:
+        return Cell(MULTIPATH_MAP, wwid, "pending", (DAEMON_STARTING,), detail, {}, view.wall)
+    return Cell(MULTIPATH_MAP, wwid, "missing", (_missing_reason(view, wwid),), detail, {}, view.wall)
+
+
+def _recent(view: HostView, moment: float) -> bool:
+    return 0 <= view.wall - moment < PENDING_SECONDS
+
+
+def _applying(view: HostView) -> bool:
+    """Whether an apply is under way that may bring the map: one that is held back, or lasts, hides nothing."""
+    outcome = view.outcome
+    if outcome is None or outcome.state is not ApplyState.PENDING or not _recent(view, outcome.since):
+        return False
+    return all(note.code != PRUNE_DEFERRED for note in outcome.notes)
+
+
+def _missing_reason(view: HostView, wwid: str) -> Code:
+    codes = {error.code for error in view.outcome.errors if error.wwid == wwid} if view.outcome else set()
+    if wwid in view.seen:
+        return CREATE_FAILED if WWID_CREATE_FAILED in codes else NOT_ASSEMBLED
+    return BLACKLISTED if wwid in view.attached or WWID_BLACKLISTED in codes else NOT_VISIBLE
+
+
+def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None, baseline: Baseline) -> Cell:
+    """The cell of a map of which nothing is known now, with what was known last. `code` says why."""
+    lun = view.model.luns.get(wwid)
+    last = before.last if before is not None and before.last else UNSET
+    answered = view.answered if view.topology is None and view.answered else UNSET
+    detail = UnknownMap(lun.alias if lun else None, lun is not None and lun.enabled, answered, last)
+    if last is UNSET:  # the agent has restarted since it saw the map
+        record, confirmed = view.disk_record(wwid, baseline), view.disk_acceptance(wwid).confirmation
+        detail = replace(
+            detail,
+            flags=list(record.risks) or UNSET,
+            serials=list(record.serials) or UNSET,
+            confirmed_serials=sorted(confirmed.serials) or UNSET,
+        )
+    return Cell(MULTIPATH_MAP, wwid, "unknown", (code,), detail.told(), {}, view.wall)

@@ -1,0 +1,1 @@
+"""Health of native NVMe multipath subsystems."""

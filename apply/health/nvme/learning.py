@@ -1,0 +1,44 @@
+"""One poll's update of the controllers and namespaces that a node expects of its NVMe subsystems. Pure."""
+
+from collections.abc import Iterable, Mapping
+
+from apply.config.model import OwnDefaults
+from apply.health.baseline import Acceptance, Baseline, expire, forget, observe, rest
+from apply.health.nvme import namespaces
+from apply.health.nvme.cells import Subsystem, connections, live, nvme_baselines, present_namespaces
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, BASELINE_PREFIX
+
+
+def learn_nvme(
+    before: Mapping[str, Baseline],
+    subsystems: Iterable[Subsystem],
+    acceptances: Mapping[str, Acceptance],
+    settings: OwnDefaults,
+    wall: float,
+    *,
+    learning: bool,
+) -> dict[str, Baseline]:
+    """Return all baselines, with those of the subsystems brought up to date. `wall` is in unix seconds.
+
+    Controllers are learned like the paths of a LUN, and only while `learning`. Namespaces are always learned and never forgotten
+    automatically.
+    """
+    after = dict(before)
+    for name, acceptance in acceptances.items():
+        key = BASELINE_PREFIX + name.removeprefix(ACCEPTANCE_PREFIX)
+        if name.startswith(ACCEPTANCE_PREFIX) and key in after:
+            after[key] = namespaces.give_up(after[key], acceptance, wall)
+    for name in nvme_baselines(after) & after.keys():
+        after[name] = expire(after[name], wall)
+    window = settings.learn_window_seconds
+    for subsystem in subsystems:
+        controllers = after.get(subsystem.nqn, Baseline())
+        if learning:
+            controllers = observe(controllers, live(subsystem), wall, window)
+            controllers = forget(controllers, connections(subsystem), wall, settings.forget_after_days)
+        else:
+            controllers = rest(controllers)
+        after[subsystem.nqn] = controllers
+        key = BASELINE_PREFIX + subsystem.nqn
+        after[key] = namespaces.learn(after.get(key, Baseline()), present_namespaces(subsystem), controllers.identities, wall, window)
+    return after

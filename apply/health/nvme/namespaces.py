@@ -1,0 +1,84 @@
+"""The namespaces that a node expects of an NVMe subsystem, and those of them that are lost. Pure.
+
+They are stored as a `Baseline` of their own, next to the baseline of the subsystem's controllers. It has two kinds of entries:
+`WWID #NSID` for a namespace, and `WWID CONTROLLER` for a path to it. Only the WWID identifies a namespace. The NSID is kept for
+messages, because an array may renumber a namespace or give its number to another one.
+"""
+
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from apply.health.baseline import Acceptance, Baseline, accept, observe
+
+BASELINE_PREFIX = "namespaces/"
+"""With the NQN, the name under which the expected namespaces are stored."""
+ACCEPTANCE_PREFIX = "lost-namespaces/"
+"""With the NQN, the name of an acceptance under `ack/<node>/`.
+
+It lists the WWIDs and paths that are given up, not those that remain, because a node reports only some of its namespaces to its peers.
+"""
+
+
+class Present(NamedTuple):
+    """A namespace that the host has now, with the identities of the controllers that lead to it."""
+
+    nsid: int
+    controllers: frozenset[str]
+
+
+class Losses(NamedTuple):
+    """The NSID of each lost namespace, and the controllers that no longer present a remaining namespace. Both are keyed by WWID."""
+
+    namespaces: dict[str, int]
+    paths: dict[str, list[str]]
+
+
+def path_entry(wwid: str, controller: str) -> str:
+    """Return the name of a namespace's path in a baseline and in an acceptance."""
+    return f"{wwid} {controller}"
+
+
+def learn(baseline: Baseline, present: Mapping[str, Present], controllers: Collection[str], now: float, window: float) -> Baseline:
+    """Add the present namespaces to a baseline. Paths are expected only through `controllers`.
+
+    A namespace is expected immediately, because it can be mounted immediately. Its paths are expected after `window` seconds.
+    """
+    entries = {f"{wwid} #{namespace.nsid}" for wwid, namespace in present.items()}
+    for entry in baseline.identities:
+        wwid, _, rest = entry.partition(" ")
+        if (wwid not in present) if rest.startswith("#") else (rest in controllers):
+            entries.add(entry)
+    paths = {path_entry(wwid, each) for wwid, namespace in present.items() for each in namespace.controllers if each in controllers}
+    return replace(observe(replace(baseline, identities=tuple(sorted(entries))), paths, now, window), successors={})
+
+
+def give_up(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
+    """Apply an acceptance once: stop expecting the namespaces and paths that it lists.
+
+    A permanent acceptance does not extend to the namespaces that an earlier one gave up for a limited time.
+    """
+    listed = set(acceptance.identities)
+
+    def without_listed(entries: tuple[str, ...]) -> tuple[str, ...]:
+        return tuple(entry for entry in entries if entry not in listed and entry.partition(" ")[0] not in listed)
+
+    if acceptance.expires:
+        return accept(baseline, replace(acceptance, identities=without_listed(baseline.identities)), now)
+    if baseline.applied == acceptance.id:
+        return baseline
+    return replace(baseline, identities=without_listed(baseline.identities), before=without_listed(baseline.before), applied=acceptance.id)
+
+
+def losses(baseline: Baseline, present: Mapping[str, Present], live: Collection[str]) -> Losses:
+    """Compare a baseline with the present namespaces. A path through a controller that is not `live` is that controller's problem."""
+    lost = Losses({}, {})
+    for entry in baseline.identities:
+        wwid, _, rest = entry.partition(" ")
+        if wwid not in present:
+            if rest.startswith("#") and rest[1:].isdecimal():
+                lost.namespaces[wwid] = int(rest[1:])
+        elif rest in live and rest not in present[wwid].controllers:
+            lost.paths.setdefault(wwid, []).append(rest)
+    return lost

@@ -1,0 +1,200 @@
+"""The guard around every `multipathd reconfigure`, which rebuilds all maps of the host, including those of other programs.
+
+    check    before an apply writes anything: it waits if a map would be damaged irreversibly (`sizes`)
+    before   immediately before each `reconfigure`: check again, and record every map
+    after    when multipathd is idle again: repeat `disablequeueing` where it was in force (`disabled_queueing`)
+    finish   at the end of the apply: report the changes that the edit did not ask for (`side_effects`)
+
+The data for a repair is stored before `reconfigure` is sent, so that `resume` can make the repair after a crash or a timeout.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Protocol
+
+import msgspec
+
+from apply.cells.apply_outcome import ApplyError
+from apply.multipathd.client import DaemonTimeout
+from apply.multipathd.control import Daemon, ReconfigurePending
+from apply.multipathd.snapshot import PathState, Snapshot
+from apply.multipathd.topology import Live
+from apply.reconcile.attempt import Attempt
+from apply.reconcile.maps.disabled_queueing import NotQueueing, is_off, must_disable_again, not_queueing, queueing_settings
+from apply.reconcile.maps.side_effects import side_effects
+from apply.reconcile.maps.sizes import maps_at_risk, sizes_differ
+from apply.reconcile.verify import limited
+from apply.volumes.in_use import InUse
+from store.codes.host import MAP_AT_RISK
+from store.errors import PathmeshError, UnavailableError
+from store.kv import Records
+
+KIND = "apply.reconfigure"
+_KEY = "last"
+RESUME_SECONDS = 300.0
+"""How long the record of an interrupted `reconfigure` is trusted. Later, an admin may have changed the maps on purpose."""
+
+
+class KernelSizes(Protocol):
+    """The exact sizes in bytes that the kernel reports. multipathd rounds them, and does not list a path that it has refused."""
+
+    def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]: ...
+
+    def path_size(self, dev: str) -> int | None: ...
+
+    def disks_except(self, known: Collection[str]) -> Mapping[str, str]: ...
+
+
+class MapsAtRisk(UnavailableError):
+    """A `reconfigure` was not run because it would damage maps. `errors` has one entry for each of them."""
+
+    def __init__(self, errors: Sequence[ApplyError]) -> None:
+        super().__init__(errors[0].message, code=MAP_AT_RISK, hint=errors[0].hint)
+        self.errors = errors
+
+
+class LastReconfigure(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The stored record of the last `reconfigure`, which began at `at` (unix seconds).
+
+    `not_queueing` are the maps that may still need `disablequeueing`, by WWID. `rejected` are the maps whose paths differed in size.
+    """
+
+    at: float = 0.0
+    not_queueing: Mapping[str, NotQueueing] = {}
+    rejected: tuple[str, ...] = ()
+
+
+class MapGuard:
+    """The guard of one host, whose name is `node`. `clock` returns unix seconds. A simulated host has no `kernel`."""
+
+    def __init__(
+        self, daemon: Daemon, records: Records, in_use: InUse, kernel: KernelSizes | None, clock: Callable[[], float], node: str
+    ) -> None:
+        self._daemon = daemon
+        self._records = records
+        self._in_use = in_use
+        self._kernel = kernel
+        self._clock = clock
+        self._node = node
+        self._first: tuple[float, Snapshot] | None = None
+        """The time of the first `reconfigure` since the last report, and the maps before it."""
+        self._completed = False
+        """Whether multipathd became idle after the last `reconfigure` of this process."""
+
+    async def check(self, attempt: Attempt) -> list[ApplyError]:
+        """Return why the attempt must not run `reconfigure` now. Raises MultipathdError."""
+        return await self._risks(attempt, await self.snapshot())
+
+    async def before(self, attempt: Attempt) -> None:
+        """Record the maps. Raises MapsAtRisk if `reconfigure` must not run, and ReconfigurePending or MultipathdError."""
+        try:
+            await self._repeat_disabling()
+            snapshot = await self.snapshot()
+            if errors := await self._risks(attempt, snapshot):
+                raise MapsAtRisk(errors)
+            off = await self._maps_not_queueing(snapshot)
+        except DaemonTimeout as error:
+            raise ReconfigurePending(f"`reconfigure` was not sent to multipathd: {error.message}") from error
+        rejected = tuple(sorted(wwid for wwid in snapshot.maps if sizes_differ(snapshot.paths.get(wwid, {}))))
+        await self._store(LastReconfigure(self._clock(), off, rejected))
+        if self._first is None or not self._is_recent(self._first[0]):
+            self._first = (self._clock(), snapshot)
+        self._completed = False
+
+    async def after(self) -> None:
+        """Repair what the `reconfigure` has undone. If that fails, `finish` tries again."""
+        self._completed = True
+        with contextlib.suppress(PathmeshError):
+            await self._repeat_disabling()
+
+    async def finish(self, attempt: Attempt) -> list[ApplyError]:
+        """Return notes about the side effects of the attempt. If multipathd cannot be asked, a later attempt reports them."""
+        if self._first is None or not self._completed:
+            return []
+        try:
+            await self._repeat_disabling()  # multipathd may have been idle only because it had not begun; `resume` checks once more
+            after = await self.snapshot()
+            last = await self._load()
+            await self._store(msgspec.structs.replace(last, rejected=tuple(wwid for wwid in last.rejected if wwid in after.maps)))
+        except PathmeshError:
+            return []
+        (at, before), self._first = self._first, None
+        return limited(side_effects(attempt, before, after)) if self._is_recent(at) else []
+
+    async def resume(self) -> None:
+        """Make the repairs that a crash, a timeout or a delay has prevented. Raises ReconfigurePending or MultipathdError."""
+        if (await self._load()).not_queueing:
+            await self._daemon.idle()
+            await self._repeat_disabling()
+            await self._store(msgspec.structs.replace(await self._load(), not_queueing={}))
+
+    async def rejected(self) -> Collection[str]:
+        """Return the WWIDs of the maps that the last `reconfigure` rejected. Only another one gives them their settings back."""
+        return (await self._load()).rejected
+
+    async def snapshot(self) -> Snapshot:
+        """Return the present state of all maps and paths. Raises MultipathdError."""
+        rounded = await self._daemon.snapshot()
+        return rounded if self._kernel is None else await asyncio.to_thread(_with_exact_sizes, rounded, self._kernel)
+
+    async def _risks(self, attempt: Attempt, snapshot: Snapshot) -> list[ApplyError]:
+        errors = []
+        for wwid, error in sorted(maps_at_risk(snapshot, self._node).items()):
+            removed = wwid in attempt.ready and not await self._in_use.reason(wwid, snapshot.maps[wwid].name)
+            if attempt.desired.may_harm:
+                attempt.sacrificed |= {wwid}
+            elif not removed:
+                errors.append(error)
+        return limited(errors)
+
+    async def _repeat_disabling(self) -> None:
+        last = await self._load()
+        if not last.not_queueing or not self._is_recent(last.at):
+            return
+        maps = (await self._daemon.snapshot()).maps
+        changed = {wwid: maps[wwid] for wwid in last.not_queueing if wwid in maps and not is_off(maps[wwid])}
+        if not changed:
+            return
+        settings = queueing_settings(await self._daemon.config(), {wwid: last.not_queueing[wwid].array for wwid in changed})
+        for wwid, state in changed.items():
+            if must_disable_again(last.not_queueing[wwid], state, settings[wwid]):
+                await self._daemon.disable_queueing(state.name)
+        remaining = {wwid: entry for wwid, entry in last.not_queueing.items() if wwid not in changed}
+        await self._store(msgspec.structs.replace(last, not_queueing=remaining))
+
+    async def _maps_not_queueing(self, snapshot: Snapshot) -> dict[str, NotQueueing]:
+        arrays = {wwid: _array(self._daemon.last, wwid) for wwid, state in snapshot.maps.items() if is_off(state)}
+        return not_queueing(await self._daemon.config(), snapshot.maps, arrays) if arrays else {}
+
+    def _is_recent(self, at: float) -> bool:
+        return abs(self._clock() - at) <= RESUME_SECONDS
+
+    async def _load(self) -> LastReconfigure:
+        try:
+            return msgspec.msgpack.decode((await self._records.load(KIND)).get(_KEY, b"\x80"), type=LastReconfigure)
+        except msgspec.MsgspecError:
+            return LastReconfigure()
+
+    async def _store(self, last: LastReconfigure) -> None:
+        if last.not_queueing or last.rejected:
+            await self._records.change(KIND, {_KEY: msgspec.msgpack.encode(last, order="deterministic")})
+        elif await self._records.load(KIND):
+            await self._records.change(KIND, {}, [_KEY])
+
+
+def _array(live: Live | None, wwid: str) -> tuple[str, str]:
+    return live.maps[wwid].device if live is not None and wwid in live.maps else ("", "")
+
+
+def _with_exact_sizes(snapshot: Snapshot, kernel: KernelSizes) -> Snapshot:
+    """Return the snapshot with the kernel's sizes, and with the paths that multipathd has refused: `reconfigure` finds them again."""
+    sizes = kernel.map_sizes({wwid: state.device for wwid, state in snapshot.maps.items()})
+    paths = {wwid: dict(snapshot.paths.get(wwid, {})) for wwid in sizes}
+    for device, wwid in kernel.disks_except({device for devices in snapshot.paths.values() for device in devices}).items():
+        if wwid in paths:
+            paths[wwid][device] = PathState(0, listed=False)
+    for devices in paths.values():
+        devices.update({device: path._replace(size=kernel.path_size(device) or 0) for device, path in devices.items()})
+    maps = {wwid: state._replace(size=sizes[wwid]) if wwid in sizes else state for wwid, state in snapshot.maps.items()}
+    return Snapshot(maps, {**snapshot.paths, **paths})

@@ -1,0 +1,206 @@
+"""Carrying out an attempt that nothing refuses: from the journal to the commit, or back to the files that were verified last.
+
+The order is told in `apply.reconcile.reconciler`, how each step is done in `apply.reconcile.steps`.
+"""
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+
+import msgspec
+
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState
+from apply.files.dropins import Reach, WriteFailed
+from apply.files.host_paths import HostPaths
+from apply.files.render import RenderedFile, hashes_of
+from apply.multipathd.client import DaemonTimeout, MultipathdError
+from apply.multipathd.control import ReconfigureFailed, ReconfigurePending
+from apply.reconcile.allow_list_ownership import Ownership
+from apply.reconcile.attempt import Attempt, finished, judged, told
+from apply.reconcile.journal import CommittedFiles
+from apply.reconcile.journal_store import Ledger
+from apply.reconcile.maps.drift import wrong_queueing
+from apply.reconcile.maps.missing import MissingMaps
+from apply.reconcile.maps.queued_io import endangered, refused
+from apply.reconcile.maps.reconfigure_guard import MapGuard, MapsAtRisk
+from apply.reconcile.maps.repair import MapCare
+from apply.reconcile.steps import Steps
+from apply.reconcile.unmanaged_maps import allows_by_itself
+from apply.reconcile.verify import Findings
+from apply.volumes.in_use import InUse
+from store.codes.host import WWID_CREATE_FAILED
+
+UNCHANGED_PATIENCE = 0.2
+"""The share of the time to settle that a host gets whose files nobody touched: most of what is wrong there stays wrong."""
+ADD_MAP_PATIENCE = 0.3
+"""The share of the time to settle for a map to appear after `add map`. It is short because a rollback may be waiting."""
+
+
+class Writing:
+    """Reading back what is written, and writing what is not, on one host. `clock` gives unix seconds."""
+
+    def __init__(
+        self,
+        paths: HostPaths,
+        ledger: Ledger,
+        ownership: Ownership,
+        steps: Steps,
+        maps: MapCare,
+        map_guard: MapGuard,
+        missing: MissingMaps,
+        in_use: InUse,
+        clock: Callable[[], float],
+        reach: Reach,
+    ) -> None:
+        self._paths = paths
+        self._ledger = ledger
+        self._ownership = ownership
+        self._steps = steps
+        self._maps = maps
+        self._map_guard = map_guard
+        self._missing = missing
+        self._in_use = in_use
+        self._clock = clock
+        self._reach = reach
+
+    async def check(self, attempt: Attempt) -> ApplyOutcome:
+        """Everything is written: read back. The daemon is told again only if another file of its configuration changed meanwhile.
+
+        It may have read that file already: a name that it had given to another map is not free to it at the same time.
+        `reconfigure` also runs again if that is the only way to give a map its configured queueing back.
+        """
+        await self._ownership.named(attempt.remembered.owned, attempt.names)
+        findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
+        findings = await self._with_missing_maps(attempt, findings) if attempt.force else findings
+        fingerprint = self._paths.fingerprint()
+        if (findings.errors and fingerprint != attempt.remembered.committed.fingerprint) or await self._must_restore_queueing(attempt):
+            if risks := [*await self._map_guard.check(attempt), *await self._waiting_io(attempt)]:
+                attempt.notes.extend(risks)
+                return judged(attempt, findings, self._clock())
+            await self._maps.note(attempt)
+            await self._steps.reload(attempt)
+            findings = await self._steps.read_back(attempt)
+            await self._ledger.commit(judged(attempt, findings, self._clock()), self._committed(attempt, attempt.desired.rendered.files))
+        return judged(attempt, findings, self._clock())
+
+    async def _with_missing_maps(self, attempt: Attempt, findings: Findings) -> Findings:
+        """Create the missing maps of configured LUNs, and return the findings after that."""
+        requested, skipped = await self._missing.create(attempt.names)
+        findings = await self._steps.read_back(attempt, patience=ADD_MAP_PATIENCE) if requested else findings
+        explained = (skipped.get(error.wwid, error) if error.code == WWID_CREATE_FAILED else error for error in findings.luns)
+        return replace(findings, luns=tuple(explained))
+
+    async def _must_restore_queueing(self, attempt: Attempt) -> bool:
+        """Return whether a map needs a `reconfigure` to get its queueing back.
+
+        That is a map that our own `reconfigure` rejected, once the sizes agree, unless our file sets its queueing and the map has that
+        value. If an admin asked to apply, it is also any configured map with the wrong queueing.
+        """
+        if attempt.before is None:
+            return False
+        main, rejected = attempt.desired.rendered.main, [wwid for wwid in await self._map_guard.rejected() if wwid in attempt.before.maps]
+        unverifiable = any("no_path_retry" not in main.luns.get(wwid, {}) for wwid in rejected)
+        if not unverifiable and not wrong_queueing(main, attempt.before, attempt.names if attempt.force else rejected):
+            return False
+        return attempt.force or not await self._map_guard.check(attempt)
+
+    async def _waiting_io(self, attempt: Attempt) -> list[ApplyError]:
+        """Return an error for each used map whose queued I/O a `reconfigure` would fail, although our files stay the same."""
+        if attempt.before is None:
+            return []
+        main, names = attempt.desired.rendered.main, attempt.before.names
+        at_risk = endangered(main, main, attempt.before, writes=True)
+        return refused({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
+
+    async def write(self, attempt: Attempt) -> ApplyOutcome:
+        """Write what differs and have it take effect, or take it back. Raises PathmeshError if it is to be tried again."""
+        async with self._steps.room(attempt):
+            return await self._write(attempt)
+
+    async def _write(self, attempt: Attempt) -> ApplyOutcome:
+        attempt.changed = True
+        await self._maps.note(attempt)
+        await self._steps.open_journal(attempt)
+        await self._steps.allow(attempt)
+        if attempt.desired.empty:
+            return await self._tear_down(attempt)
+        try:
+            await self._steps.install(attempt)
+            await self._steps.tell(attempt)
+            findings = await self._with_missing_maps(attempt, await self._steps.read_back(attempt))
+        except DaemonTimeout as error:
+            raise ReconfigurePending(error.message) from error
+        except WriteFailed as error:
+            await self._steps.withdraw(attempt)
+            return await self._roll_back(attempt, [told(error)])
+        except (ReconfigureFailed, MultipathdError) as error:
+            return await self._roll_back(attempt, [told(error)])
+        if findings.broken:
+            return await self._roll_back(attempt, findings.errors)
+        self._reach("apply.verified")
+        return await self._commit(attempt, findings)
+
+    async def tear_down_without_daemon(self, attempt: Attempt) -> None:
+        """Everything of ours goes from a host without multipath-tools: nobody is told, and nothing is read back."""
+        attempt.changed = True
+        await self._steps.open_journal(attempt)
+        others = await self._ownership.disable(attempt.ready)
+        await self._steps.install(attempt)
+        await self._steps.forget(attempt, attempt.ready, others)
+        await self._torn_down(attempt, finished(attempt, ApplyState.NOT_APPLICABLE, attempt.waiting, self._clock()))
+
+    async def _commit(self, attempt: Attempt, findings: Findings) -> ApplyOutcome:
+        files = attempt.desired.rendered.files
+        await self._ownership.named(attempt.remembered.owned, attempt.names)
+        await self._steps.guard_again(attempt)
+        ready = () if findings.overridden else attempt.ready
+        outcome = judged(attempt, findings, self._clock())
+        await self._ledger.commit(outcome, self._committed(attempt, files), ready)
+        await self._steps.keep(files)
+        if ready:
+            others = await self._ownership.disable(ready)
+            await self._steps.reload(attempt)
+            await self._steps.forget(attempt, ready, others)
+            outcome = judged(attempt, findings, self._clock())
+            await self._ledger.record(outcome, pruned=True)
+        self._reach("apply.done")
+        return outcome
+
+    async def _tear_down(self, attempt: Attempt) -> ApplyOutcome:
+        """Everything of ours goes: lines first, then the files, and one `reconfigure` for both. What fails is tried again, not undone.
+
+        A host that allows LUNs by itself writes lines anew: those are its own.
+        """
+        others = await self._ownership.disable(attempt.ready)
+        others = others.union(attempt.ready) if allows_by_itself(self._paths) else others
+        await self._steps.install(attempt)
+        await self._steps.tell(attempt)
+        await self._steps.forget(attempt, attempt.ready, others)
+        findings = await self._steps.read_back(attempt)
+        self._reach("apply.verified")
+        return await self._torn_down(attempt, judged(attempt, findings, self._clock()))
+
+    async def _torn_down(self, attempt: Attempt, outcome: ApplyOutcome) -> ApplyOutcome:
+        files = attempt.desired.rendered.files
+        await self._ledger.commit(outcome, self._committed(attempt, files))
+        await self._steps.keep(files)
+        self._reach("apply.done")
+        return outcome
+
+    async def _roll_back(self, attempt: Attempt, errors: Collection[ApplyError]) -> ApplyOutcome:
+        """Put the verified files back and tell the daemon; lines that were added stay.
+
+        The journal is closed only once the daemon has read them: until then it runs the bad configuration, and has to be told whatever
+        comes next.
+        """
+        try:
+            await self._steps.put_back(attempt)
+        except (WriteFailed, MultipathdError, ReconfigureFailed, ReconfigurePending, MapsAtRisk) as error:
+            await self._ledger.open(msgspec.structs.replace(attempt.open, told=False))
+            causes = error.errors if isinstance(error, MapsAtRisk) else [told(error)]
+            return finished(attempt, ApplyState.FAILED, [*errors, *causes], self._clock())
+        outcome = finished(attempt, ApplyState.FAILED, errors, self._clock())
+        await self._ledger.commit(outcome, self._committed(attempt, attempt.saved))
+        return outcome
+
+    def _committed(self, attempt: Attempt, files: Mapping[str, RenderedFile]) -> CommittedFiles:
+        return CommittedFiles(hashes_of(files), self._paths.fingerprint(), attempt.restart_pid)

@@ -1,0 +1,42 @@
+"""What stands against making a volume group on a LUN's map: pure."""
+
+from collections.abc import Collection
+
+from apply.options.wwid import device_path
+from apply.volumes.vg_report import Report
+from store.codes.storages import LVM_IGNORES_MAP
+from store.codes.table import advice
+from store.errors import UsageError
+
+
+def check_creation(report: Report, wwid: str, name: str, signatures: Collection[str]) -> None:
+    """Whether the group `name` may be made on a LUN's map; UsageError that says why not.
+
+    `signatures` are the types of what is written on the map (wipefs(8)). Nothing is ever wiped: who wants to give up what is there does
+    that with the tools that wrote it.
+    """
+    of_lun = [device for device in report.devices if device.wwid == wwid]
+    paths = [device.name for device in of_lun if device.kind == "path"]
+    if paths:
+        hint = "set multipath_component_detection = 1 in lvm.conf, or let its filter or devices file leave out the paths"
+        raise UsageError(f"LVM would use single paths of the LUN {wwid}: {', '.join(paths[:4])}", code="lvm-sees-paths", hint=hint)
+    found = next((device for device in of_lun if device.kind == "map"), None)
+    if found is None:
+        raise UsageError(
+            f"LVM does not look at the map of the LUN {wwid}", code=LVM_IGNORES_MAP, hint=advice(LVM_IGNORES_MAP, DEVICE=device_path(wwid))
+        )
+    if found.group == name:
+        raise UsageError(f"the volume group {name} is on the LUN {wwid} already", code="exists", hint="nothing has to be made")
+    if found.group:
+        raise UsageError(f"the LUN {wwid} belongs to the volume group {found.group}", code="in-use", hint="choose another LUN")
+    if found.used:
+        message = f"the LUN {wwid} belongs to a volume group whose metadata is on devices that are not there"
+        raise UsageError(message, code="in-use", hint="bring its other devices back, or clear it: pvremove")
+    if report.named(name):
+        hint = "choose another `vgname`, or name the LUN under it as `base`"
+        raise UsageError(f"there is a volume group {name} already, on another device", code="vg-exists", hint=hint)
+    foreign = sorted(set(signatures) - ({"LVM2_member"} if found.member else set()))
+    if foreign or any(device.kind == "partition" for device in of_lun):
+        what = ", ".join(foreign[:4]) or "partitions"
+        hint = "if nobody needs it any more, clear it by hand on one node: wipefs"
+        raise UsageError(f"the LUN {wwid} is not empty: {what} is on it", code="foreign-signature", hint=hint)

@@ -1,0 +1,249 @@
+"""Files from elsewhere: what each is taken for, and what it brings."""
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from apply.config.host_facts import NOBODY, Hosts, NoHosts, Sighting
+from apply.config.importing.detect_format import Kind, kind_of, read_file
+from apply.config.importing.own_format import Sections
+from apply.config.model import build
+from apply.options.problems import Problem
+from store.document import Document, Options, config_keys
+from store.errors import UsageError
+from store.section_config import write
+
+A = "3624a9370e92ace0b12e941bf000cb4d5"
+B = "3600a098038314353763f505349676e35"
+BINDINGS = f"""\
+# Multipath bindings, Version : 1.0
+# NOTE: this file is automatically maintained by the multipath program.
+# Format:
+# alias wwid
+#
+mpatha {A}
+vmpool {B}
+"""
+WWIDS = f"# Multipath wwids, Version : 1.0\n# Valid WWIDs:\n/{A}/\n#{B}/\n"
+STORAGE_CFG = f"""\
+dir: local
+\tpath /var/lib/vz
+\tcontent iso,backup
+
+cifs: share
+\tserver 10.0.0.9
+\tpassword geheim
+
+iscsi: san
+\tportal 10.0.1.1
+\ttarget iqn.2001-05.com.example:san
+\tcontent none
+
+lvm: vmdata
+\tvgname vmdata
+\tbase san:0.0.0.scsi-{A}
+\tcontent images
+\tshared 1
+\tnodes n1,n2
+"""
+DOCUMENT: Document = {"defaults": {"no-path-retry": "12"}, f"wwid/{A}": {"alias": "data1"}, "storage/fc1": {"type": "fc"}}
+
+
+@dataclass
+class Seen(NoHosts):
+    """Nodes that see some LUNs."""
+
+    wwids: set[str] = field(default_factory=set)
+
+    def sightings(self, wwid: str) -> Sequence[Sighting]:
+        return [Sighting("n1")] if wwid in self.wwids else []
+
+
+def brought(text: str, document: Document | None = None, hosts: Hosts = NOBODY) -> tuple[Mapping[str, Options | None], tuple[Problem, ...]]:
+    kind = kind_of(text)
+    assert kind is not None
+    found = read_file(kind, text)
+    return (found.sections, found.notes) if isinstance(found, Sections) else found(document or {}, hosts, build)
+
+
+@pytest.mark.parametrize(
+    ("text", "kind"),
+    [
+        ("defaults {\n}\n", Kind.MULTIPATH_CONF),
+        ("devnode_blacklist {\n\tdevnode sda\n}\n", Kind.MULTIPATH_CONF),
+        (f"wwid: {A}\n\talias x\n", Kind.SECTION_CONFIG),
+        ("lvm: vmdata\n\tvgname vmdata\n", Kind.SECTION_CONFIG),
+        ('{"sections": []}', Kind.JSON),
+        (BINDINGS, Kind.BINDINGS),
+        (f"data1 {A}\n", Kind.BINDINGS),
+        (f"data1 = {A}\ndata2\t{B}  \nfoo\n", Kind.BINDINGS),
+        *((text, Kind.SECTION_CONFIG) for text in (f"wwid: {A}, {B}\n", f"wwid {A}\n\talias x\n")),
+        (f"multipath {{\n\twwid {A}\n}}\n", Kind.MULTIPATH_CONF),
+        (WWIDS, Kind.WWIDS),
+        (STORAGE_CFG, Kind.STORAGE_CFG),
+        ("lvm: vmdata\n\tvgname vmdata\n\tsaferemove 1\n", Kind.STORAGE_CFG),
+        *((text, None) for text in ("", "# x\n", "127.0.0.1 localhost\n", "keyboard: de\n", "[node]\nname = 1\n", "a,b;c\n")),
+        ('config {\n}\ndevices {\n\tdir = "/dev"\n}\nallocation {\n}\nlog {\n}\n', None),
+        ("server {\n\tlisten 80;\n}\n", None),
+    ],
+)
+def test_each_is_known_by_its_content(text: str, kind: Kind | None) -> None:
+    assert kind_of(text) is kind
+
+
+def test_names_of_maps_become_aliases() -> None:
+    changes, told = brought(BINDINGS + f"other {A}\n", hosts=Seen({A, B}))
+    assert changes == {f"wwid/{B}": {"alias": "vmpool"}, f"wwid/{A}": {"alias": "other"}}
+    assert [(note.line, note.hint) for note in told] == [(6, f"pathmesh lun add {A} --alias NAME")]
+
+
+def test_an_alias_that_is_there_stays() -> None:
+    changes, told = brought(f"other {A}\nthird {B}\n", {**DOCUMENT, f"wwid/{B}": {"comment": "x"}})
+    assert changes == {f"wwid/{B}": {"comment": "x", "alias": "third"}}
+    assert "named data1 already" in told[0].message and told[0].line == 1
+    changes, told = brought(f"one {B}\ntwo {B}\n", hosts=Seen({B}))
+    assert changes == {f"wwid/{B}": {"alias": "one"}} and "named one already" in told[0].message
+
+
+@pytest.mark.parametrize(("text", "command"), [(f"one {A}\ntwo {B}\n", f"lun add {A} --alias one"), (f"/{A}/\n/{B}/\n", f"lun add {A}")])
+def test_what_no_node_sees_is_offered_and_not_taken(text: str, command: str) -> None:
+    changes, (note,) = brought(text, hosts=Seen({B}))
+    assert list(changes) == [f"wwid/{B}"] and note.hint == f"pathmesh {command}"
+
+
+def test_the_allow_list_of_a_host() -> None:
+    assert brought(WWIDS, hosts=Seen({A, B}))[0] == {f"wwid/{A}": {}}
+    assert brought(WWIDS, DOCUMENT)[0] == {}
+
+
+def test_storages_of_proxmox() -> None:
+    changes, told = brought(STORAGE_CFG, DOCUMENT)
+    iscsi = {"type": "iscsi", "portals": "10.0.1.1", "target": "iqn.2001-05.com.example:san", "multipath": "1", "wwids": A}
+    assert changes == {
+        "storage/san": iscsi,
+        "storage/vmdata": {"type": "lvm", "vgname": "vmdata", "shared": "1", "nodes": "n1,n2", "base": f"san:{A}"},
+    }
+    assert [(note.line, note.message.partition(": ")[2]) for note in told] == [
+        (1, "storage local is skipped: Pathmesh does not manage storages of type dir"),
+        (5, "storage share is skipped: Pathmesh does not manage storages of type cifs"),
+    ]
+    assert "geheim" not in str((changes, told))
+
+
+@pytest.mark.parametrize("link", ["scsi-", "dm-uuid-mpath-"])
+def test_a_base_names_its_lun_by_either_link(link: str) -> None:
+    group = f"lvm: guests\n\tvgname guests\n\tbase san:0.0.12.{link}{A}\n"
+    assert kind_of(group) is Kind.STORAGE_CFG
+    changes, told = brought(f"iscsi: san\n\tportal 10.0.1.1\n\ttarget iqn.2001-05.com.example:san\n\n{group}", DOCUMENT)
+    assert (changes["storage/guests"]["base"], changes["storage/san"]["wwids"], list(told)) == (f"san:{A}", A, [])
+
+
+def test_every_skipped_storage_is_listed_with_its_line() -> None:
+    sections = [
+        "vendor_plugin: flash\n\ttoken geheim\n",
+        "lvm: twice\n\tvgname first\n",
+        "lvm: 1bad\n\tvgname bad\n",
+        "lvm: two words\n\tvgname bad\n",
+        "  lvm: indented\n\tvgname bad\n",
+        "lvm: twice\n\tvgname second\n\tcontent images\nlinstor: attached\n",
+    ]
+    changes, told = brought("\n".join(sections), DOCUMENT)
+    assert changes == {"storage/twice": {"type": "lvm", "vgname": "second"}}
+    assert [note.line for note in told] == [1, 4, 7, 10, 13, 19]
+    assert "flash" in told[0].message and "vendor_plugin" in told[0].message and "line 16" in told[1].message
+    assert "geheim" not in str(told)
+
+
+def as_json(document: Document) -> str:
+    sections = []
+    for key in config_keys(document):
+        options = dict(document[key])
+        kind, _, name = key.partition("/")
+        sections.append({"type": options.pop("type", kind), "id": name or "global", "options": options})
+    return json.dumps({"digest": "0", "sections": sections, "problems": [], "conflicts": []})
+
+
+@pytest.mark.parametrize(
+    ("body", "sections"),
+    [
+        ({"digest": "0", "wwids": [{"wwid": A, "options": {"disable": True}}]}, {f"wwid/{A}": {"disable": "yes"}}),
+        ({"digest": "0", "wwid": A, "options": {}}, {f"wwid/{A}": {}}),
+        ({"digest": "0", "options": {"no_path_retry": 5}}, {"defaults": {"no-path-retry": "5"}}),
+        ({"digest": "0", "id": "san", "type": "fc", "options": {}}, {"storage/san": {"type": "fc"}}),
+        ({"digest": "0", "text": 'blacklist {\n\tdevnode "x"\n}\n'}, {"overrides": {"text": 'blacklist {\n\tdevnode "x"\n}\n'}}),
+    ],
+)
+def test_every_answer_about_the_configuration_is_taken(body: object, sections: object) -> None:
+    assert brought(json.dumps(body))[0] == sections
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        ('{"sections": [', "line 1, column 15: no JSON"),
+        ('{"luns": []}', "no configuration of Pathmesh"),
+        ('[{"a": 1}]', "no configuration of Pathmesh"),
+        ('{"sections": [{"type": "wwid"}]}', r"sections\[0\]: expected"),
+        ('{"sections": [{"type": "wwid", "id": "a", "options": []}]}', r"sections\[0\].options"),
+        ('{"wwids": [{"wwid": "a", "options": {}}, {"wwid": "a", "options": {}}]}', "wwid/a is there twice"),
+        ('{"sections": [{"type": "wwid", "id": "a", "alias": "x"}]}', r"sections\[0\]: `options` is missing"),
+        ('{"wwid": "a", "options": {"alias": "x", "alias": "y"}}', "'alias' is there twice in one object"),
+    ],
+)
+def test_other_json_is_refused_with_the_place(text: str, says: str) -> None:
+    with pytest.raises(UsageError, match=says):
+        brought(text)
+
+
+_WWIDS = [A, B, "36001405c3b1d4f5e9a7b4c2d1e0f3a4b", "eui.0025385b71b0a1c2"]
+_comments = st.text(st.characters(exclude_categories=("Cs",)), min_size=1)
+_options = st.fixed_dictionaries({}, optional={"comment": _comments, "disable": st.just("1"), "prio": st.just("alua")})
+_luns = st.dictionaries(st.sampled_from(_WWIDS).map("wwid/".__add__), _options, min_size=1)
+_others = st.sampled_from([{}, {"defaults": {"no-path-retry": "5"}}, {"storage/vg": {"type": "lvm", "vgname": "vg"}}])
+
+
+@given(_luns, _others)
+def test_what_is_written_every_reader_reads_back(luns: Document, others: Document) -> None:
+    document = {**luns, **others}
+    assert brought(write(document))[0] == brought(as_json(document))[0] == document
+
+
+@given(st.text(st.sampled_from('ab:/# \n\t{}"=[],.13') | st.characters(), max_size=60))
+def test_no_text_is_more_than_refused(text: str) -> None:
+    kind = kind_of(text)
+    if kind is not None:
+        try:
+            found = read_file(kind, text)
+        except UsageError:
+            return
+        if not isinstance(found, Sections):
+            found(DOCUMENT, NOBODY, build)
+
+
+@pytest.mark.parametrize(
+    ("lines", "node_count", "taken"),
+    [
+        ("", 2, False),
+        ("\tnodes n1,n2\n", 1, False),
+        ("", 1, True),
+        ("\tnodes n1\n", 2, True),
+        ("\tshared 1\n", 2, True),
+        (f"\tbase san:0.0.1.scsi-{A}\n", 2, True),
+    ],
+)
+def test_a_volume_group_of_which_each_node_has_its_own_is_skipped(lines: str, node_count: int, taken: bool) -> None:
+    """Once imported, the LUN of each node's group would be expected on all nodes of the storage."""
+    found = read_file(Kind.STORAGE_CFG, f"lvm: own\n\tvgname own\n{lines}", node_count)
+    assert not isinstance(found, Sections)
+    changes, notes = found({**DOCUMENT, "storage/san": {"type": "multipath"}}, NOBODY, build)
+    assert ("storage/own" in changes) == taken
+    assert [note.line for note in notes if "storage own is skipped" in note.message] == ([] if taken else [1])
+
+
+def test_a_file_with_only_plugin_storages_is_a_storage_cfg():
+    assert kind_of("vendor_plugin: flash\n\taddress 192.0.2.1\n\tcontent images,rootdir\n") is Kind.STORAGE_CFG
+    assert kind_of("name: example\nspec:\n  content: images\n  shared: 1\n") is None

@@ -1,0 +1,138 @@
+"""Lost NVMe namespaces, from one poll of the collector to the next."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from apply.config.model import Model, OwnDefaults
+from apply.health.baseline import OFF_HOURS, Acceptance
+from apply.health.collect import BASELINES, Context, HealthCollector
+from apply.health.nvme.cells import MOST_NAMESPACES, Controller, Namespace, Subsystem
+from apply.multipathd.client import NotInstalled
+from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.kv import MemoryRecords
+
+pytestmark = pytest.mark.anyio
+
+NQN = "nqn.2001-05.com.example:shelf"
+ONE, TWO = Controller("nvme0", "nvme:tcp:a>b:4420", "tcp", "live"), Controller("nvme1", "nvme:tcp:c>d:4420", "tcp", "live")
+
+
+class NoDaemon:
+    async def ask(self, command: str) -> str:
+        raise NotInstalled("no package")
+
+
+class Host:
+    """A collector on a host with one subsystem."""
+
+    def __init__(self, nqn: str = NQN, learn_window: int = 0) -> None:
+        self.nqn = nqn
+        self.now = 1e9
+        self.records = MemoryRecords()
+        self.model = Model(settings=OwnDefaults(learn_window_seconds=learn_window, forget_after_days=1), empty=False)
+        self.acceptances: dict[str, Acceptance] = {}
+        self.subsystems: tuple[Subsystem, ...] = ()
+        self.restart()
+
+    def restart(self) -> None:
+        self.collector = HealthCollector(
+            NoDaemon(),
+            self.records,
+            lambda: Context("n1", self.model, acceptances=self.acceptances),
+            nvme=lambda: self.subsystems,
+            notes=tuple,
+            monotonic=lambda: self.now,
+            wall=lambda: self.now,
+        )
+
+    async def sees(self, namespaces: Mapping[int, str] | None, through: tuple[Controller, ...] = (ONE, TWO)) -> Any:
+        """Return the cell after two polls, which a recovery needs. `namespaces` are WWIDs by NSID, or None if the subsystem is gone."""
+        ana = {each.name: "optimized" for each in through}
+        heads = tuple(Namespace(nsid, wwid, 512, ana) for nsid, wwid in (namespaces or {}).items())
+        self.subsystems = () if namespaces is None else (Subsystem(self.nqn, "M", "S", "1", "numa", (ONE, TWO), heads),)
+        for _ in range(2):
+            self.now += 1
+            cells = await self.collector.poll()
+        return next((cell for cell in cells if cell.kind == NVME_SUBSYSTEM), None)
+
+    def accept(self, *entries: str, seconds: int = 0) -> None:
+        self.acceptances[f"lost-namespaces/{self.nqn}"] = Acceptance(f"n1/{self.now}", entries, self.now + seconds if seconds else 0.0)
+
+
+def lost(cell: Cell) -> dict[int, str]:
+    return {each["nsid"]: each["wwid"] for each in cell.detail.get("lost_namespaces", ())}
+
+
+async def test_a_lost_namespace_is_named_across_restarts_until_it_is_accepted() -> None:
+    host = Host(learn_window=600)
+    assert (await host.sees({1: "eui.a", 2: "eui.b"})).state == "healthy"
+    host.restart()
+    cell = await host.sees({1: "eui.a"})
+    assert (cell.state, cell.reasons, lost(cell)) == ("failed", ("namespace-lost",), {2: "eui.b"})
+    host.accept("eui.b")
+    assert (await host.sees({1: "eui.a"})).state == "healthy"
+    host.restart()
+    assert (await host.sees({1: "eui.a"})).state == "healthy"
+    await host.sees({1: "eui.a", 2: "eui.b"})
+    assert lost(await host.sees({1: "eui.a"})) == {2: "eui.b"}, "an acceptance does not cover a later loss"
+    assert (await host.sees({1: "eui.a", 2: "eui.b"})).state == "healthy"
+
+
+async def test_a_namespace_is_identified_by_its_wwid() -> None:
+    host = Host()
+    await host.sees({1: "eui.a"})
+    assert (await host.sees({4: "eui.a", 5: ""})).state == "healthy"
+    assert lost(await host.sees({4: "eui.other"})) == {4: "eui.a"}
+
+
+@pytest.mark.parametrize("nqn", [NQN, "any-name"])
+async def test_a_subsystem_that_vanishes_before_its_controllers_are_learned_is_reported(nqn: str) -> None:
+    host = Host(nqn, learn_window=600)
+    await host.sees({1: "eui.a"})
+    for _ in range(OFF_HOURS + 2):
+        host.now += 3600
+        cell = await host.sees(None)
+    assert (cell.id, cell.state, lost(cell)) == (nqn, "failed", {1: "eui.a"})
+    host.accept("eui.a")
+    assert await host.sees(None) is None
+
+
+async def test_a_temporary_acceptance_expires_although_a_permanent_one_follows() -> None:
+    host = Host()
+    await host.sees({1: "eui.a", 2: "eui.b"})
+    host.accept("eui.a", seconds=100)
+    assert lost(await host.sees({})) == {2: "eui.b"}
+    host.accept("eui.b")
+    assert (await host.sees({})).state == "healthy"
+    host.now += 100
+    assert lost(await host.sees({})) == {1: "eui.a"}
+
+
+async def test_a_namespace_that_one_controller_stops_presenting_is_degraded_until_accepted() -> None:
+    host = Host()
+    assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "healthy", "not every array uses all controllers"
+    await host.sees({1: "eui.a"})
+    cell = await host.sees({1: "eui.a"}, through=(ONE,))
+    assert (cell.state, cell.reasons, cell.detail["namespaces"][0]["missing_paths"]) == ("degraded", ("ana-inaccessible",), [TWO.id])
+    host.accept(f"eui.a {TWO.id}")
+    assert (await host.sees({1: "eui.a"}, through=(ONE,))).state == "healthy"
+    assert lost(await host.sees({})) == {1: "eui.a"}
+
+
+async def test_more_lost_namespaces_than_a_cell_lists_are_counted() -> None:
+    host = Host()
+    await host.sees({nsid: f"eui.{nsid}" for nsid in range(1, MOST_NAMESPACES + 2)})
+    cell = await host.sees({})
+    assert (len(lost(cell)), cell.detail["lost_namespace_count"]) == (MOST_NAMESPACES, MOST_NAMESPACES + 1)
+    host.accept(*lost(cell).values())
+    assert list(lost(await host.sees({}))) == [MOST_NAMESPACES + 1]
+
+
+async def test_the_released_record_is_read() -> None:
+    record = (Path(__file__).parents[3] / "data/golden/namespaces-1/expected.record").read_bytes()
+    host = Host()
+    await host.records.change(BASELINES, {f"namespaces/{NQN}": record})
+    assert lost(await host.sees({1: "eui.01"})) == {7: "eui.02"}

@@ -1,0 +1,45 @@
+"""The LUNs that nobody configured: which are disks of one host, and how they fit into cells."""
+
+import msgspec
+import pytest
+
+from apply.health.unconfigured_luns import PER_CELL, is_local, more_cells, visible_luns
+from apply.host.path_facts import NoFacts
+from apply.multipathd.topology import parse_paths
+from store.health.cells import Cell
+from store.limits import limit
+
+QEMU = "0QEMU_QEMU_HARDDISK_drive-scsi0"
+NAA = "3624a9370e92ace0b12e941bf000cb4d5"
+
+
+@pytest.mark.parametrize(
+    ("wwid", "paths", "places", "local"),
+    [
+        (QEMU, 1, [], True),
+        (QEMU, 1, ["pci0000:00/0000:00:05.0/virtio2/host/target:0:0/0:0:0"], True),
+        (QEMU, 2, [], False),  # one disk behind two controllers of a virtual machine
+        ("0ACME_DISK_7", 1, ["pci0000:3a/0000:3b:00.0/host/rport-1:0-1/target:0:0/0:0:1"], False),
+        (NAA, 1, [], False),
+        (NAA, 1, ["pci0000:00/0000:00:05.0/virtio2/host/target:0:0/0:0:0"], False),  # a LUN that is passed through
+        ("INTEL_SSDSC2BB080G6_BTWA5283088T080BGN", 1, ["pci0000:00/0000:00:1f.2/ata1/host/target:0:0/0:0:0"], True),
+        (NAA, 1, ["pci0000:00/0000:00:14.0/usb1/1-2/1-2:1.0/host/target:0:0/0:0:0"], True),
+    ],
+)
+def test_disks_of_one_host(wwid: str, paths: int, places: list[str], local: bool) -> None:
+    assert is_local(wwid, paths, places) is local
+
+
+def test_all_luns_are_told_as_far_as_a_stream_has_room() -> None:
+    """Also with the longest names that there are."""
+    rows = "".join(f"{n:0>127}|0:0:0:{n}|sd{n}{p:02}|2.0T|[orphan]|SN{n}|{'V' * 8},{'P' * 16}\n" for n in range(5000) for p in range(40))
+    luns = visible_luns(parse_paths(rows), {"x"}, NoFacts())
+    cells = more_cells(luns, 1.0)
+    assert [len(cell.detail["visible"]) for cell in cells] == [PER_CELL] * (limit("luns_per_node") // PER_CELL - 1)
+    assert {cell.id for cell in cells} == {str(n) for n in range(1, len(cells) + 1)}
+    assert max(map(_size, cells)) <= limit("cell_bytes")
+    assert more_cells(luns[:PER_CELL], 1.0) == []
+
+
+def _size(cell: Cell) -> int:
+    return len(msgspec.msgpack.encode(cell))

@@ -1,0 +1,79 @@
+"""Who listens for multipathd: the daemon, or systemd in place of one that was stopped."""
+
+from pathlib import Path
+
+import pytest
+
+from apply.multipathd.socket_activation import ADDRESSES, Listener
+
+ADDRESS = "@/org/kernel/linux/storage/multipathd"
+OPEN = f"0000000024bba343: 00000002 00000000 00010000 0001 01   179 {ADDRESS}\n"
+CONNECTED = f"0000000024bba343: 00000002 00000000 00000000 0001 03   179 {ADDRESS}\n"
+
+
+class Proc:
+    """A host's processes, as far as they are looked at."""
+
+    def __init__(self, root: Path, unix: str = OPEN) -> None:
+        self.root = root
+        (root / "proc" / "net").mkdir(parents=True)
+        (root / "run").mkdir()
+        (root / "proc" / "net" / "unix").write_text("Num       RefCount Protocol Flags    Type St Inode Path\n" + unix)
+        self.process(1, "systemd")
+        (root / "proc" / "self" / "ns").mkdir(parents=True)
+        self.in_namespace(4026531836)
+
+    def in_namespace(self, number: int) -> None:
+        """Whose processes are seen; the host's own namespace has always the same number."""
+        link = self.root / "proc" / "self" / "ns" / "pid"
+        link.unlink(missing_ok=True)
+        link.symlink_to(f"pid:[{number}]")
+
+    def process(self, pid: int, name: str, state: str = "S", started: int = 700) -> None:
+        (self.root / "proc" / str(pid)).mkdir(exist_ok=True)
+        fields = " ".join([state, *map(str, range(4, 22)), str(started), "0"])
+        (self.root / "proc" / str(pid) / "stat").write_text(f"{pid} ({name}) {fields}\n")
+
+    def ended(self, pid: int) -> None:
+        (self.root / "proc" / str(pid) / "stat").unlink()
+
+
+def test_a_daemon_that_runs_is_asked_until_it_is_stopped(tmp_path: Path) -> None:
+    host = Proc(tmp_path)
+    host.process(801, "multipathd")
+    listener = Listener(ADDRESS, tmp_path)
+    assert [listener.stopped(), listener.stopped()] == [False, False]
+    host.ended(801)
+    assert listener.stopped()
+    host.process(801, "bash", started=900)
+    assert listener.stopped(), "another process has its pid"
+    host.process(950, "multipathd")
+    (tmp_path / "run" / "multipathd.pid").write_text("950")
+    assert not listener.stopped()
+    host.process(950, "multipathd", state="Z")
+    assert listener.stopped(), "it has ended, and nobody has taken note yet"
+
+
+@pytest.mark.parametrize(("unix", "stopped"), [(OPEN, True), ("", False), (CONNECTED, False), (OPEN.replace("multipathd", "other"), False)])
+def test_where_nobody_listens_the_socket_refuses_by_itself(tmp_path: Path, unix: str, *, stopped: bool) -> None:
+    Proc(tmp_path, unix)
+    assert Listener(ADDRESS, tmp_path).stopped() is stopped
+
+
+def test_where_the_hosts_processes_are_not_seen_the_daemon_is_asked(tmp_path: Path) -> None:
+    host = Proc(tmp_path)
+    assert Listener(ADDRESS, tmp_path).stopped()
+    host.in_namespace(4026533001)
+    assert not Listener(ADDRESS, tmp_path).stopped(), "a container has its own"
+    (tmp_path / "proc" / "self" / "ns" / "pid").unlink()
+    assert not Listener(ADDRESS, tmp_path).stopped()
+
+
+def test_a_socket_of_anybody_else_is_just_asked(tmp_path: Path) -> None:
+    Proc(tmp_path, OPEN.replace(ADDRESS, "/tmp/h1/multipathd.sock"))
+    assert "/tmp/h1/multipathd.sock" not in ADDRESSES
+    assert not Listener("/tmp/h1/multipathd.sock", tmp_path).stopped()
+
+
+def test_a_host_that_does_not_tell_is_asked(tmp_path: Path) -> None:
+    assert not Listener(ADDRESS, tmp_path).stopped()

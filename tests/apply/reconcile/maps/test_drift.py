@@ -1,0 +1,83 @@
+"""What a live map does beside what its LUN's block says, and what of it is no difference."""
+
+import pytest
+
+from apply.files.main_file import MainFile
+from apply.multipathd.topology import Live, Map, Path, PathGroup, Topology
+from apply.reconcile.maps.drift import differences
+from apply.syntax.reader import read
+
+W = "361"
+
+
+def told(options: dict[str, str], *groups: int, failed: int = 0, effective: dict[str, str] | None = None, **fields: str) -> str:
+    """What is said of a map whose groups have so many paths, of which the first `failed` have failed."""
+    left, made = failed, []
+    for number, count in enumerate(groups):
+        paths = []
+        for n in range(count):
+            words = ("failed", "faulty") if left > 0 else ("active", "ready")
+            left -= 1
+            paths.append(Path(dev=f"sd{number}{n}", dev_t="8:0", dm_st=words[0], dev_st="running", chk_st=words[1]))
+        made.append(PathGroup(selector=fields.get("selector", "service-time 0"), paths=tuple(paths)))
+    words = {"queueing": "-", "features": "0", **{key: value for key, value in fields.items() if key != "selector"}}
+    live = Map(uuid=W, name="a", path_groups=tuple(made), **words)  # type: ignore[arg-type]
+    block = "".join(f'{key} "{value}"\n' for key, value in (options if effective is None else effective).items())
+    config = read(f'multipaths {{\nmultipath {{\nwwid "{W}"\n{block}}}\n}}\n')
+    return differences(MainFile(luns={W: options}), Live(7, config, Topology((live,)), {})).get(W, "")
+
+
+@pytest.mark.parametrize(
+    ("wanted", "queueing", "features", "failed"),
+    [
+        ("5", "5 chk", "1 queue_if_no_path", 0),
+        ("5", "12 sec", "1 queue_if_no_path", 2),
+        ("5", "off", "0", 2),
+        ("queue", "on", "1 queue_if_no_path", 0),
+        ("queue", "on", "1 queue_if_no_path", 2),
+        ("fail", "off", "0", 0),
+        ("fail", "off", "0", 2),
+    ],
+)
+def test_what_multipathd_changes_by_itself_is_no_difference(wanted: str, queueing: str, features: str, failed: int) -> None:
+    assert told({"no_path_retry": wanted}, 2, queueing=queueing, features=features, failed=failed) == ""
+
+
+def test_queueing_that_is_not_as_configured() -> None:
+    assert "fails I/O that finds no path, though no_path_retry is '5'" in told({"no_path_retry": "5"}, 2, queueing="off")
+    queues = {"features": "1 queue_if_no_path"}
+    assert "queues I/O that finds no path, though no_path_retry is 'fail'" in told({"no_path_retry": "fail"}, 2, queueing="off", **queues)
+    assert "12 retries instead of 5" in told({"no_path_retry": "5"}, 2, queueing="12 chk", **queues)
+    assert "goes on queueing" in told({}, 2, **queues)
+    assert "`multipathd disablequeueing map a` ends that" in told({}, 2, failed=2, **queues)
+
+
+def test_tables_that_are_not_as_configured() -> None:
+    assert "path_selector is 'service-time 0' instead of 'round-robin 0'" in told({"path_selector": "round-robin 0"}, 2)
+    assert told({"path_selector": "service-time 0"}, 1, 1) == ""
+    assert "in 2 groups instead of one" in told({"path_grouping_policy": "multibus"}, 1, 1)
+    assert "2 paths are in 1 groups instead of one each" in told({"path_grouping_policy": "failover"}, 2)
+    assert told({"path_grouping_policy": "failover"}, 1, 1) == told({"path_grouping_policy": "multibus"}, 2) == ""
+    assert told({"path_grouping_policy": "group_by_prio"}, 1, 1) == ""
+    assert "features lack pg_init_retries 50" in told({"features": "2 pg_init_retries 50"}, 2)
+    assert told({"features": "3 queue_if_no_path pg_init_retries 50"}, 2, features="2 pg_init_retries 50") == ""
+
+
+def test_only_what_the_daemon_has_taken_from_our_file_is_expected_of_a_map() -> None:
+    assert told({"path_selector": "round-robin 0"}, 2, effective={"path_selector": "service-time 0"}) == ""
+    assert told({"path_selector": "round-robin 0"}, 2, dm_st="suspend") == told({"path_selector": "round-robin 0"}) == ""
+
+
+@pytest.mark.parametrize(
+    ("wanted", "queueing", "failed", "text"),
+    [
+        ("5", "on", 0, "without a time limit"),
+        ("5", "on", 2, "without a time limit"),
+        ("5", "-", 0, "without a time limit"),
+        ("queue", "30 chk", 0, "only for a limited time"),
+        ("queue", "12 sec", 2, "only for a limited time"),
+        ("fail", "on", 2, "queues I/O that finds no path"),
+    ],
+)
+def test_the_value_of_the_queueing_is_compared(wanted: str, queueing: str, failed: int, text: str) -> None:
+    assert text in told({"no_path_retry": wanted}, 2, queueing=queueing, features="1 queue_if_no_path", failed=failed)

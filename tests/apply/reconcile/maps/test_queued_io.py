@@ -1,0 +1,50 @@
+"""Which maps would lose I/O that waits, and what keeps it waiting."""
+
+import pytest
+
+from apply.files.main_file import MainFile
+from apply.multipathd.topology import Live, Map, Path, PathGroup, Topology
+from apply.reconcile.maps.queued_io import endangered, keeping, overrides_lose
+from apply.syntax.reader import NOTHING
+
+W = "361"
+
+
+def waiting(queueing: str, checked: str = "faulty", features: str = "1 queue_if_no_path") -> Live:
+    path = Path(dev="sda", dev_t="8:0", dm_st="failed" if checked == "faulty" else "active", dev_st="running", chk_st=checked)
+    found = Map(uuid=W, name="a", queueing=queueing, features=features, path_groups=(PathGroup(paths=(path,)),))
+    return Live(7, NOTHING, Topology((found,)), {})
+
+
+def ours(**options: str) -> MainFile:
+    return MainFile(luns={W: {"wwid": W, **options}})
+
+
+@pytest.mark.parametrize(
+    ("queueing", "before", "value"),
+    [
+        ("on", ours(no_path_retry="queue"), "queue"),
+        ("12 sec", ours(no_path_retry="5"), "5"),
+        ("on", MainFile({"no_path_retry": "5"}, {W: {"wwid": W}}), "queue"),
+        ("-", ours(), "queue"),
+    ],
+)
+def test_a_map_goes_on_with_what_it_does(queueing: str, before: MainFile, value: str) -> None:
+    assert endangered(before, ours(), waiting(queueing), writes=True) == {W: value}
+    assert keeping(ours(alias="a"), {W: value, "362": "queue"}) == ours(alias="a", no_path_retry=value)
+
+
+def test_nothing_is_kept_where_nothing_goes() -> None:
+    queue = ours(no_path_retry="queue")
+    assert endangered(queue, queue, waiting("on"), writes=True) == {}
+    assert endangered(ours(), ours(), waiting("on"), writes=True) == {}, "the array's own value"
+    assert endangered(ours(), ours(), waiting("-"), writes=False) == {}, "an outage alone writes nothing"
+    assert endangered(queue, ours(), waiting("on", "ready"), writes=True) == {}
+    assert endangered(queue, ours(), waiting("off", features="0"), writes=True) == {}
+
+
+def test_overrides_may_have_been_what_made_it_wait() -> None:
+    text = 'overrides {\n\tno_path_retry "queue"\n}\n'
+    assert overrides_lose(text, "")
+    assert not any([overrides_lose(text, text), overrides_lose("", text), overrides_lose("", "")])
+    assert endangered(ours(), ours(), waiting("on"), writes=True, overrides_lose=True) == {W: "queue"}

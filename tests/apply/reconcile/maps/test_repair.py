@@ -1,0 +1,376 @@
+"""What a reconfigure takes from single maps, and how they get it back, on a simulated host with the habits of a release."""
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Collection
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from apply.cells.apply_outcome import ApplyOutcome, ApplyState
+from apply.config.model import Lun, Model
+from apply.files.host_paths import HostPaths
+from apply.files.render import render
+from apply.multipathd.client import MultipathdClient
+from apply.multipathd.control import Timing
+from apply.reconcile.maps.repair import MapCare
+from apply.reconcile.plan import Desired
+from apply.reconcile.reconciler import Reconciler
+from apply.simulated.server import serve
+from store.errors import UnavailableError
+from store.kv import MemoryRecords
+
+pytestmark = pytest.mark.anyio
+
+OURS, BOOT = "3600000000000000a", "3600000000000000b"
+DEVICES = {OURS: ("sdaa", "sdab"), BOOT: ("sdba", "sdbb")}
+GROUPED = 'defaults {\n\tpath_grouping_policy "group_by_prio"\n}\n'
+
+
+class Host:
+    """A host with a LUN of ours and the disk that it boots from; each converge is another life of the agent."""
+
+    def __init__(self, root: Path, release: str) -> None:
+        self.root, self.release = root, release
+        self.paths = HostPaths(root / "multipath", root / "state", root / "mapper", root / "sys", root / "fstab")
+        (root / "multipath" / "conf.d").mkdir(parents=True)
+        (root / "multipath" / "conf.d" / "10-local.conf").write_text(GROUPED)
+        (root / "multipath" / "wwids").write_text(f"/{BOOT}/\n")
+        self.records = MemoryRecords()
+        self.client = MultipathdClient(str(root / "sock"), root / "multipathd", 2.0)
+        self.asked: list[str] = []
+        self.refuses = ""
+        self.used = False
+        self.sees()
+
+    def sees(self, failed: Collection[str] = (), absent: Collection[str] = (), standby: Collection[str] = ()) -> None:
+        text = f'release = "{self.release}"\n'
+        for number, (wwid, devices) in enumerate(DEVICES.items()):
+            text += f'[[lun]]\nwwid = "{wwid}"\nvendor = "LAB"\nproduct = "SAN"\nsize_bytes = 67108864\nhwhandler = "1 alua"\n'
+            for n, dev in enumerate(devices):
+                if dev not in absent:
+                    state = "faulty" if dev in failed else "ghost" if dev in standby else "ready"
+                    text += f'[[lun.path]]\ndev = "{dev}"\nhcil = "{n}:0:0:{number}"\nprio = 50\nstate = "{state}"\n'
+        (self.root / "luns.toml").write_text(text)
+
+    async def ask(self, command: str) -> str:
+        self.asked.append(command)
+        return "fail" if self.refuses and command.startswith(self.refuses) else await self.client.ask(command)
+
+    async def converge(self, *luns: Lun, force: bool = False, **defaults: str) -> ApplyOutcome:
+        self.asked.clear()
+        model = Model(defaults=defaults, luns={lun.wwid: lun for lun in luns}, empty=not (luns or defaults))
+        rendered = render(model, digest=str((luns, defaults)), tools_version=(0, 9, 4))
+        agent = Reconciler(self.paths, self, self.records, lambda: 1e6, timing=Timing(5.0, 0.3, 0.005), in_use=self)
+        return await agent.converge(Desired(str((luns, defaults)), rendered, model.enabled, True, empty=model.empty), force=force)
+
+    async def reason(self, wwid: str, name: str = "") -> str:
+        """What uses a map."""
+        return "open" if self.used else ""
+
+    async def reconfigure(self) -> None:
+        """Somebody else has the daemon read its files."""
+        await self.client.ask("reconfigure")
+        while "idle" not in await self.client.ask("show daemon"):
+            await asyncio.sleep(0.005)
+
+    async def groups(self, wwid: str) -> list[list[str]]:
+        """The devices of each path group."""
+        found = next(m for m in json.loads(await self.client.ask("show maps json"))["maps"] if m["uuid"] == wwid)
+        return sorted(sorted(path["dev"] for path in group["paths"]) for group in found["path_groups"])
+
+    async def features(self, wwid: str) -> str:
+        return next(str(m["features"]) for m in json.loads(await self.client.ask("show maps json"))["maps"] if m["uuid"] == wwid)
+
+    async def handler(self, wwid: str) -> str:
+        return next(str(m["hwhandler"]) for m in json.loads(await self.client.ask("show maps json"))["maps"] if m["uuid"] == wwid)
+
+    @property
+    def acts(self) -> list[str]:
+        """What the daemon was told to do."""
+        return [command for command in self.asked if not command.startswith("show ")]
+
+
+@pytest.fixture(params=["0.9.4", "0.11.1"])
+async def host(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Host]:
+    async with running(Host(tmp_path, request.param)) as found:
+        yield found
+
+
+@asynccontextmanager
+async def running(host: Host) -> AsyncIterator[Host]:
+    ready, root = asyncio.Event(), host.root
+    task = asyncio.create_task(serve(str(root / "sock"), root / "multipath", root / "luns.toml", root / "multipathd", ready=ready.set))
+    await asyncio.wait_for(ready.wait(), 10)
+    try:
+        yield host
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_what_an_edit_made_worse_is_mended_after_recovery_whoever_owns_the_map(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+    host.sees(failed=["sdaa", "sdba"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert (await host.groups(OURS), await host.groups(BOOT)) == ([["sdaa"], ["sdab"]], [["sdba"], ["sdbb"]])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert host.acts == [], "nothing while a path is away"
+    host.sees(failed=["sdba"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert (host.acts, await host.groups(OURS)) == ([f'reload map "{OURS}"'], [["sdaa", "sdab"]])
+    host.sees()
+    outcome = await host.converge(Lun(OURS), polling_interval="7")
+    assert (host.acts, await host.groups(BOOT)) == ([f'reload map "{BOOT}"'], [["sdba", "sdbb"]])
+    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, frozenset())
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert host.acts == []
+    assert await host.records.load("apply.maps") == {}
+
+
+async def test_after_a_full_outage_the_array_s_handler_comes_back_too(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdba", "sdbb"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert await host.handler(BOOT) == ("1 alua" if host.release == "0.9.4" else "0")
+    host.sees(failed=["sdbb"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert host.acts == []
+    host.sees()
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert (await host.handler(BOOT), await host.groups(BOOT)) == ("1 alua", [["sdba", "sdbb"]])
+
+
+async def test_a_second_edit_in_the_same_outage_does_not_take_the_worse_groups_for_the_good_ones(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    await host.converge(Lun(OURS), polling_interval="8")
+    host.sees()
+    await host.converge(Lun(OURS), polling_interval="8")
+    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+
+
+async def test_a_map_that_somebody_else_changed_is_left_alone(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdba"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    host.sees()
+    (host.paths.conf_dir / "10-local.conf").write_text(GROUPED.replace("group_by_prio", "multibus"))
+    await host.reconfigure()
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert host.acts == []
+    (host.paths.conf_dir / "10-local.conf").write_text(GROUPED.replace("group_by_prio", "failover"))
+    await host.reconfigure()
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert (host.acts, await host.groups(BOOT)) == ([], [["sdba"], ["sdbb"]])
+
+
+async def test_queueing_that_a_person_switched_off_is_not_switched_on_by_mending(host: Host) -> None:
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}), polling_interval="7")
+    host.sees()
+    await host.client.ask(f"disablequeueing map {OURS}")
+    outcome = await host.converge(Lun(OURS, options={"no_path_retry": "queue"}), polling_interval="7")
+    assert (host.acts, await host.features(OURS)) == ([], "0")
+    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {OURS})
+    (note,) = outcome.notes
+    assert (note.code, note.wwid) == ("map-differs", OURS)
+    assert "fails I/O that finds no path, though no_path_retry is 'queue'" in note.message
+
+
+async def test_queueing_ends_with_its_option_and_comes_back_with_it(host: Host) -> None:
+    queue = Lun(OURS, options={"no_path_retry": "queue"})
+    await host.converge(queue)
+    assert await host.features(OURS) == "1 queue_if_no_path"
+    outcome = await host.converge(Lun(OURS))
+    assert (await host.features(OURS), outcome.differing) == ("0", frozenset())
+    assert host.acts == ["reconfigure", f'disablequeueing map "{OURS}"', f'restorequeueing map "{OURS}"']
+    await host.converge(queue)
+    assert await host.features(OURS) == "1 queue_if_no_path"
+
+
+async def test_io_that_waits_for_a_path_is_never_given_up(host: Host) -> None:
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    host.sees(failed=["sdaa", "sdab"])
+    for _ in range(2):
+        outcome = await host.converge(Lun(OURS))
+        assert (await host.features(OURS), outcome.differing) == ("1 queue_if_no_path", {OURS})
+        assert "I/O waits for a path; `multipathd disablequeueing map" in outcome.notes[0].message
+        assert host.acts == []
+    outcome = await host.converge(Lun(OURS), polling_interval="7")
+    assert (await host.features(OURS), host.acts, outcome.state) == ("1 queue_if_no_path", ["reconfigure"], ApplyState.IN_SYNC)
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert await host.features(OURS) == "0"
+
+
+async def test_io_that_waits_for_the_array_to_fail_over_is_never_given_up(host: Host) -> None:
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    host.sees(standby=["sdaa", "sdab"])
+    outcome = await host.converge(Lun(OURS))
+    assert (await host.features(OURS), host.acts, outcome.differing) == ("1 queue_if_no_path", [], {OURS})
+    assert "I/O waits for a path" in outcome.notes[0].message
+    host.sees(standby=["sdaa"])
+    await host.converge(Lun(OURS))
+    assert await host.features(OURS) == "0"
+
+
+async def test_maps_of_others_go_on_queueing(host: Host) -> None:
+    local = host.paths.conf_dir / "10-local.conf"
+    local.write_text(GROUPED + f'multipaths {{\n\tmultipath {{\n\t\twwid "{BOOT}"\n\t\tno_path_retry "queue"\n\t}}\n}}\n')
+    await host.reconfigure()
+    await host.converge(Lun(OURS))
+    local.write_text(GROUPED)
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert (await host.features(BOOT), host.acts) == ("1 queue_if_no_path", ["reconfigure"])
+
+
+async def test_an_upgrade_alone_ends_no_queueing(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    local = host.paths.conf_dir / "10-local.conf"
+    local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
+    await host.reconfigure()
+    local.write_text(GROUPED)
+    await host.reconfigure()
+    outcome = await host.converge(Lun(OURS))
+    assert (host.acts, outcome.differing) == ([], {OURS})
+    assert "it goes on queueing I/O that finds no path, though no_path_retry is not set" in outcome.notes[0].message
+    await host.converge(Lun(OURS), force=True)
+    assert await host.features(OURS) == "0"
+
+
+async def test_a_map_that_is_renamed_gets_its_other_options_too(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    outcome = await host.converge(Lun(OURS, "data", options={"path_grouping_policy": "failover"}))
+    assert (await host.groups(OURS), outcome.differing) == ([["sdaa"], ["sdab"]], frozenset())
+    assert host.acts == (["reconfigure", 'reload map "data"'] if host.release == "0.9.4" else ["reconfigure"])
+
+
+async def test_a_map_that_is_gone_is_owed_nothing(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert OURS in await host.records.load("apply.maps")
+    host.sees(absent=["sdaa", "sdab"])
+    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
+    assert OURS not in await host.records.load("apply.maps"), "the map is gone, and is made anew from all paths"
+
+
+async def test_an_agent_that_died_before_it_looked_again_mends_all_the_same(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdba"])
+    monkeypatch.setattr(MapCare, "attend", never)
+    with pytest.raises(Killed):
+        await host.converge(Lun(OURS), polling_interval="7")
+    monkeypatch.undo()
+    await host.converge(Lun(OURS), polling_interval="7")
+    host.sees()
+    await host.converge(Lun(OURS), polling_interval="7")
+    assert await host.groups(BOOT) == [["sdba", "sdbb"]]
+
+
+async def test_a_map_that_multipathd_does_not_load_anew_is_told_of_and_left(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    host.sees()
+    host.refuses = "reload map"
+    acts = []
+    for _ in range(7):
+        outcome = await host.converge(Lun(OURS), polling_interval="7")
+        acts += host.acts
+    assert len(acts) == 5
+    assert (outcome.state, outcome.differing) == (ApplyState.IN_SYNC, {OURS})
+    assert "multipathd refuses to load it anew" in outcome.notes[0].message
+
+
+async def test_what_fails_after_an_apply_fails_it_not(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    await host.converge(Lun(OURS))
+    host.sees(failed=["sdaa"])
+    await host.converge(Lun(OURS), polling_interval="7")
+    host.sees()
+    host.refuses = f'show map "{OURS}"'
+    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
+    monkeypatch.setattr(host.records, "change", unwritable)
+    host.refuses = ""
+    assert (await host.converge(Lun(OURS), polling_interval="7")).state is ApplyState.IN_SYNC
+    assert await host.groups(OURS) == [["sdaa", "sdab"]]
+
+
+async def test_io_that_waits_on_a_map_of_others_holds_up_the_apply(host: Host) -> None:
+    local = host.paths.conf_dir / "10-local.conf"
+    local.write_text(GROUPED.replace("}", '\tno_path_retry "queue"\n}'))
+    await host.reconfigure()
+    local.write_text(GROUPED)
+    await host.reconfigure()
+    host.sees(failed=["sdba", "sdbb"])
+    host.used = True
+    outcome = await host.converge(Lun(OURS))
+    assert (outcome.state, [error.code for error in outcome.errors], host.acts) == (ApplyState.PENDING, ["waiting-io"], [])
+    assert f"`multipathd disablequeueing map {BOOT}`" in outcome.errors[0].hint
+    assert await host.features(BOOT) == "1 queue_if_no_path"
+    await host.client.ask(f"disablequeueing map {BOOT}")
+    assert (await host.converge(Lun(OURS))).state is ApplyState.IN_SYNC
+
+
+async def test_a_hanging_lun_that_is_removed_goes_if_nobody_uses_it_and_else_waits(host: Host) -> None:
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    host.sees(failed=["sdaa", "sdab"])
+    host.used = True
+    for _ in range(2):
+        outcome = await host.converge(Lun(BOOT))
+        assert await host.features(OURS) == "1 queue_if_no_path", outcome
+    host.used = False
+    outcome = await host.converge(Lun(BOOT))
+    assert outcome.state is ApplyState.IN_SYNC
+    assert OURS not in (host.paths.conf_dir / "90-pathmesh.conf").read_text()
+
+
+class Killed(BaseException):
+    """Stands for the death of the process."""
+
+
+async def never(*_: object) -> None:
+    raise Killed
+
+
+async def test_a_renamed_map_on_standby_paths_alone_keeps_the_io_that_waits(host: Host) -> None:
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    host.sees(standby=["sdaa", "sdab"])
+    await host.converge(Lun(OURS, "data"))
+    assert (await host.features(OURS), host.acts) == ("1 queue_if_no_path", ["reconfigure"])
+
+
+async def unwritable(kind: str, *_: object) -> None:
+    if kind == "apply.maps":
+        raise UnavailableError("the disk is full", code="write-failed")
+
+
+async def test_the_maps_are_read_once_more_only_if_one_is_not_in_order(host: Host) -> None:
+    await host.converge(Lun(OURS))
+    await host.converge(Lun(OURS, options={"no_path_retry": "5"}))
+    assert host.acts == ["reconfigure"] and host.asked.count("show maps json") == 2
+    await host.converge(Lun(OURS, alias="other", options={"no_path_retry": "5"}))
+    assert host.asked.count("show maps json") > 2
+
+
+async def test_a_reading_from_before_the_reconfigure_says_nothing_of_the_maps(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """An option that goes is not missed by the read-back, and the daemon may be idle because it has not begun."""
+    await host.converge(Lun(OURS, options={"no_path_retry": "queue"}))
+    ask = host.ask
+
+    async def late(command: str) -> str:
+        if command == "reconfigure" and not host.acts:
+            host.asked.append("put off")
+            return "ok"
+        if command == "show daemon" and host.asked.count("show maps json") == 2 and host.acts == ["put off"]:
+            await host.reconfigure()
+        return await ask(command)
+
+    monkeypatch.setattr(host, "ask", late)
+    await host.converge(Lun(OURS))
+    assert host.asked.count("show maps json") > 2 and "queue_if_no_path" not in await host.features(OURS)

@@ -1,0 +1,51 @@
+"""Block by block, a text says what it says as a whole."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from apply.files.main_file import MainFile
+from apply.syntax.incremental_reader import _beside, _block, read_blocks
+from apply.syntax.reader import Statement, read
+
+TEXT = MainFile({"prio": "alua"}, {wwid: {"wwid": wwid, "alias": f"a{wwid}"} for wwid in ("361", "362", "363")}).text()
+LINES = TEXT.split("\n")
+OTHERS = [*dict.fromkeys(LINES), "\t}\n}", "multipath", 'alias "a', "# a", "multipaths {\nmultipath {\nwwid 361\nprio b\n}\n}"]
+
+
+def said(statement: Statement) -> object:
+    return statement.keyword, statement.value, statement.column, [*map(said, statement.children)]
+
+
+def compare(changes: list[tuple[int, int, str]]) -> None:
+    lines = [*LINES]
+    for at, gone, line in changes:
+        lines[at : at + gone] = [line]
+    text = "\n".join(lines)
+    assert (said(read_blocks(text)), read_blocks(text).luns()) == (said(read(text)), read(text).luns())
+
+
+CHANGES = [(at, gone, line) for at in range(len(LINES)) for gone in (0, 1) for line in OTHERS]
+
+
+def test_each_line_in_each_place() -> None:
+    for change in CHANGES:
+        compare([change])
+
+
+@given(st.lists(st.sampled_from(CHANGES), max_size=4))
+def test_several_changes(changes: list[tuple[int, int, str]]) -> None:
+    compare(changes)
+
+
+def test_a_block_is_read_once_and_not_all_are_kept() -> None:
+    one, other = (read_blocks(TEXT.replace("a362", name)).luns() for name in "bc")
+    assert one["361"] is other["361"] and other["362"]["alias"] == "c"
+    assert all(cache.cache_info().maxsize for cache in (read_blocks, _beside, _block))
+
+
+@given(st.lists(st.sampled_from(CHANGES), max_size=4))
+def test_what_was_read_before_has_no_say(changes: list[tuple[int, int, str]]) -> None:
+    for change in changes:
+        read_blocks.cache_clear()
+        compare([])
+        compare([change])
