@@ -1,6 +1,7 @@
 """The agent's process: opens everything, runs it in one task group, closes it in order.
 
-Order of a start: what is on the disk (see `agent.disk.recovery`: the database is locked, the boot epoch durable before anything is sent),
+Order of a start: what is on the disk (see `agent.statedir.recovery`: the database is locked, the boot epoch durable before
+anything is sent),
 the local socket and the peer sockets (so that an occupied one stops the start before the cluster hears of it), then the loops. SIGTERM and
 SIGINT end the loops, then the commit in flight, then the guard file gets its exact numbers, then the sockets and the database are closed.
 """
@@ -23,31 +24,31 @@ from agent.access.logins import Logins
 from agent.api.app import make_app
 from agent.api.connections import local_protocol
 from agent.api.server import LocalServer, make_server
-from agent.cluster.address import OwnAddress
-from agent.cluster.departure import META, Departure
-from agent.cluster.endings import Endings
-from agent.cluster.levels import Levels
-from agent.cluster.members import Members
-from agent.cluster.rekeying import Rekeying
-from agent.cluster.restored_copy import announce, copy_refusal, original_runs
-from agent.disk.applied_clock import AppliedClock
-from agent.disk.bootstrap import advertised
-from agent.disk.guarded_log import GuardedLog
-from agent.disk.health_keeper import HealthKeeper
-from agent.disk.recovery import open_state
-from agent.edits.history import History
+from agent.change_dispatcher import News
+from agent.edits.history.log import History
 from agent.edits.writer import Writer
 from agent.events.alarms import Alarms
 from agent.events.log import EventLog
-from agent.events.sources import EventSources
-from agent.host.loops import Host
+from agent.events.producer import EventSources
 from agent.listeners import Listeners
-from agent.news import News
+from agent.loops.host import Host
+from agent.membership.address import OwnAddress
+from agent.membership.feature_level import Levels
+from agent.membership.key_rotation import Rekeying
+from agent.membership.leave import META, Departure
+from agent.membership.members import Members
+from agent.membership.removal import Endings
+from agent.membership.restored_copy import announce, copy_refusal, original_runs
 from agent.node import Node
-from agent.picture.picture import Picture
-from agent.picture.skew import ClockSkew
 from agent.settings.file import Settings
+from agent.statedir.applied_clock import AppliedClock
+from agent.statedir.bootstrap import advertised
+from agent.statedir.health_writeback import HealthKeeper
+from agent.statedir.recovery import open_state
+from agent.statedir.watermarked_log import GuardedLog
 from agent.systemd import configure, forbid_core_dumps, notify
+from agent.view.clock_skew import ClockSkew
+from agent.view.cluster_view import Picture
 from agent.web.serving import PageService, PortService
 from gossip.engine import Engine
 from gossip.events import Alarm, Publish

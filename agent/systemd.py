@@ -10,7 +10,7 @@ from pathlib import Path
 
 import structlog
 
-from agent.journal import is_journal, with_priority
+from agent.journald import is_journal, with_priority
 from agent.settings.file import LogSettings
 
 

@@ -6,8 +6,7 @@ from typing import Any
 import pytest
 
 import apply.files.render
-from agent.host import apply_loop
-from agent.host import loops as host
+from agent.loops import apply_loop, host
 from apply.config.model import build
 from apply.files.render import MAIN, render
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 
-from agent.alerts.troubles import Trouble, TroubleId
+from agent.alerts.problem_tracker import Trouble, TroubleId
 from store.codes.entry import Severity
 from store.codes.maps import (
     BELOW_EXPECTED,

@@ -29,7 +29,7 @@ import msgspec
 from agent.alerts.host_name import full_host_name
 from agent.alerts.message import Message
 from agent.settings.file import AlertsSettings
-from agent.settings.kinds import is_url
+from agent.settings.value_types import is_url
 from apply.host.run_command import HostPrograms
 from store.codes.host import PROGRAM_MISSING, PROGRAM_STUCK, PROGRAM_TIMEOUT
 from store.errors import PathmeshError

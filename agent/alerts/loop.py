@@ -8,15 +8,15 @@ from typing import Any
 import msgspec
 import structlog
 
+from agent.alerts.delivery_state import AGENT, DESTINATION, OwnFindings, Report, Sent, decode_sent
 from agent.alerts.destinations import Destination, NotSent, destinations
+from agent.alerts.findings_by_node import Survey
 from agent.alerts.message import Origin, compose
-from agent.alerts.report import AGENT, DESTINATION, OwnFindings, Report, Sent, decode_sent
+from agent.alerts.problem_tracker import Situation, Watch
 from agent.alerts.schedule import Due, Occasion, Schedule
-from agent.alerts.survey import Survey
-from agent.alerts.troubles import Situation, Watch
-from agent.host.woken import woken
+from agent.loops.debounce import woken
 from agent.node import Node
-from agent.reports.standing import standing
+from agent.reports.node_findings import standing
 from store.codes.entry import Severity
 from store.codes.files import CLONED
 from store.codes.host import ALERT_FAILED

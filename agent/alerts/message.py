@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
+from agent.alerts.problem_tracker import Trouble
 from agent.alerts.schedule import Due, Occasion
-from agent.alerts.troubles import Trouble
-from agent.judgement.rank import LAST_PATH, PLENTY, is_last_path, paths_rank
-from agent.judgement.wording import in_brief
-from agent.picture.cell_view import iso
+from agent.diagnosis.grouping import in_brief
+from agent.diagnosis.rank import LAST_PATH, PLENTY, is_last_path, paths_rank
+from agent.view.matrix.cell_json import iso
 from store.codes.entry import Severity
 from store.codes.table import worst_first
 from store.errors import listed

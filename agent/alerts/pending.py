@@ -8,8 +8,8 @@ that cannot be matched, for example because it changed during a restart, counts 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 
 from agent.alerts.changes import Change, has_new_error, improved, is_error, is_milder, worsened
-from agent.alerts.report import Marks
-from agent.alerts.troubles import Place, Situation, Trouble, TroubleId
+from agent.alerts.delivery_state import Marks
+from agent.alerts.problem_tracker import Place, Situation, Trouble, TroubleId
 from store.codes.maps import FLAPPING
 from store.limits import limit
 

@@ -13,9 +13,9 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from agent.alerts.changes import Change
+from agent.alerts.delivery_state import Marks, Report, Sent
 from agent.alerts.pending import Pending
-from agent.alerts.report import Marks, Report, Sent
-from agent.alerts.troubles import SILENT, Situation, Trouble
+from agent.alerts.problem_tracker import SILENT, Situation, Trouble
 from store.limits import limit
 
 RETRY_SECONDS = 30.0

@@ -15,8 +15,7 @@ from starlette.types import Receive, Scope, Send
 
 from agent import __version__
 from agent.access.clients import Client, require_writer
-from agent.access.people import acting_for, people
-from agent.api.catching_up import CatchingUp, is_caught_up
+from agent.access.usernames import acting_for, people
 from agent.api.errors import http_error, pathmesh_error, unforeseen
 from agent.api.operations import (
     alerts,
@@ -30,6 +29,7 @@ from agent.api.operations import (
     importing,
     luns,
     matrix,
+    member_recovery,
     membership,
     monitoring,
     options,
@@ -37,11 +37,11 @@ from agent.api.operations import (
     recording,
     search,
     storages,
-    trust,
     web,
 )
 from agent.api.requests import ApiRequest, check_no_body, check_query, decoder_of, json_response, with_plain_query
 from agent.api.routes import Access, Operation
+from agent.api.startup_gate import CatchingUp, is_caught_up
 from agent.node import Node
 from store.booleans import masked
 from store.errors import PathmeshError
@@ -62,7 +62,7 @@ OPERATIONS: tuple[Operation, ...] = (
     *luns.OPERATIONS,
     *storages.OPERATIONS,
     *membership.OPERATIONS,
-    *trust.OPERATIONS,
+    *member_recovery.OPERATIONS,
     *config.OPERATIONS,
     *importing.OPERATIONS,
     *overrides.OPERATIONS,

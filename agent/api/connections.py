@@ -6,10 +6,10 @@ from typing import Any, ClassVar
 
 from agent.access import name_service
 from agent.access.clients import Client, client_of
-from agent.access.people import people
-from agent.access.shares import Holder, Rank, Shares, holder_of
+from agent.access.quotas import Holder, Rank, Shares, holder_of
+from agent.access.usernames import people
 from agent.api.errors import problem
-from agent.api.patience import PatientProtocol
+from agent.api.timeouts import PatientProtocol
 from store.errors import UsageError
 from store.limits import limit
 

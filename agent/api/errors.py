@@ -8,7 +8,7 @@ import structlog
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.edits.history import ChangedSince
+from agent.edits.history.log import ChangedSince
 from agent.edits.writer import ConflictOpen, Refused, StaleDigest, problem_json
 from apply.options.problems import Problem
 from store.codes.cluster import CONFIG_BEHIND, JOINING, LEAVE_UNHEARD, LEFT, NAME_TAKEN, OUTCOME_UNKNOWN, RETIRED, STORAGE_FAILED

@@ -16,8 +16,8 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 from starlette.types import Scope
 
-from agent.api.body_faults import fault_of
 from agent.api.routes import ParameterKind, Query
+from agent.api.validation_errors import fault_of
 from store.booleans import truth
 from store.errors import UsageError
 from store.limits import limit

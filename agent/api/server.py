@@ -13,7 +13,7 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from agent.access.name_service import group_id
-from agent.api.patience import PatientProtocol
+from agent.api.timeouts import PatientProtocol
 from agent.settings.file import ApiSettings
 from store.codes.files import SOCKET_FAILED, SOCKET_IN_USE
 from store.errors import UnavailableError

@@ -14,7 +14,7 @@ def main() -> NoReturn:
     Modules live as long as the process, so the collector is kept from searching them: while they are loaded, and at the end.
     """
     gc.disable()
-    from agent.cli.shortcut import plain_agent, plain_status, run_agent, run_status
+    from agent.cli.fast_status import plain_agent, plain_status, run_agent, run_status
 
     try:
         if (console := plain_status(sys.argv[1:], os.environ)) is not None:

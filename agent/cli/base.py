@@ -154,7 +154,7 @@ class Group(_GlobalOptions, click.Group):
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
         name, known = args[0].replace("_", "-"), self.list_commands(ctx)
         if name not in known and not name.startswith("-") and not ctx.resilient_parsing:
-            from agent.cli.guesses import meant
+            from agent.cli.suggestions import meant
 
             near = ", ".join(map(repr, meant(ctx, name)))
             raise Misuse(f"no such command {args[0]!r}" + (f"; did you mean {near}?" if near else ""), ctx)

@@ -13,7 +13,7 @@ import click
 from click.shell_completion import BashComplete, CompletionItem, ZshComplete, add_completion_class, shell_complete
 
 from agent.cli.console import Console
-from agent.cli.selection import LUN_STATES
+from agent.cli.screens.filters import LUN_STATES
 from agent.cli.writes import DEFAULTS, STORAGES, WWIDS, option_name, section_path
 from store.errors import PathmeshError, UsageError
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from agent.cli.client import AgentClient, Response
 from agent.cli.errors import ApiError, default_hint
 from agent.cli.output import Cell, aligned, one_line, paint, printable, tsv
-from agent.cli.problem_kinds import by_kind
+from agent.cli.screens.group_warnings import by_kind
 from store.errors import PathmeshError
 
 if TYPE_CHECKING:
@@ -148,7 +148,7 @@ class Console:
 
     def error(self, error: PathmeshError) -> None:
         """The error that ends the command: one line, the single problems if there are any, and a hint."""
-        from agent.journal import is_journal, with_priority
+        from agent.journald import is_journal, with_priority
 
         hint = default_hint(error)
         text = f"pathmesh: {one_line(error.message)}" + (f"\n  hint: {one_line(hint)}" if hint else "")
@@ -159,7 +159,7 @@ class Console:
 
 
 def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bool | None = None) -> None:
-    """Print by click, which mends a stream that is set to ASCII. It is loaded only here: see `agent.cli.shortcut`."""
+    """Print by click, which mends a stream that is set to ASCII. It is loaded only here: see `agent.cli.fast_status`."""
     import click
 
     click.echo(message, nl=nl, err=err, color=color)

@@ -26,8 +26,8 @@ SECTIONS = {
     "This node": {
         "render": "agent.cli.commands.host:render",
         "apply": "agent.cli.commands.host:apply",
-        "agent": "agent.cli.commands.local:agent",
-        "settings": "agent.cli.commands.local:settings",
+        "agent": "agent.cli.commands.node_setup:agent",
+        "settings": "agent.cli.commands.node_setup:settings",
         "doctor": "agent.cli.commands.doctor:doctor",
         "backup": "agent.cli.commands.backup:backup",
         "restore": "agent.cli.commands.backup:restore",
@@ -36,8 +36,8 @@ SECTIONS = {
         "web-sessions": "agent.cli.commands.web:web_sessions",
     },
     "Cluster": {
-        "init": "agent.cli.commands.local:init",
-        "join": "agent.cli.commands.local:join",
+        "init": "agent.cli.commands.node_setup:init",
+        "join": "agent.cli.commands.node_setup:join",
         "token": "agent.cli.commands.members:token",
         "member": "agent.cli.commands.members:member",
         "key": "agent.cli.commands.keys:key",

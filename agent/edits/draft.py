@@ -7,9 +7,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from itertools import accumulate, pairwise
 
-from agent.edits.difference import difference
+from agent.edits.diff import difference
 from agent.edits.lun_changes import LunChange, lun_changes
-from agent.picture.shared_texts import SharedTexts
+from agent.view.config_text_cache import SharedTexts
 from apply.config.affected_sections import Excerpt, are_few
 from apply.config.checks.unseen_luns import nobody_sees, with_suggestions
 from apply.config.checks.validate import canonical, check_edit, check_excerpt, enough_to_check, refused

@@ -9,9 +9,9 @@ from functools import partial
 from pathlib import PurePosixPath
 from typing import Any
 
-from agent.edits.hosts_seen import read_version
+from agent.edits.host_facts import read_version
 from agent.edits.writer import problem_json
-from agent.picture.picture import Picture
+from agent.view.cluster_view import Picture
 from apply.config.model import Model
 from apply.files.render import render, render_diff
 from apply.options.option import Version

@@ -2,8 +2,8 @@
 
 from collections.abc import Mapping
 
-from agent.picture.lun_names import lun_names
-from agent.picture.picture import Picture
+from agent.view.cluster_view import Picture
+from agent.view.lun_names import lun_names
 from apply.config.lun_names import LunNames
 from apply.options.lookup import storage_scope
 from apply.options.option import Scope

@@ -13,14 +13,14 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from agent.access.people import acting_person
-from agent.edits.aside import aside
+from agent.access.usernames import acting_person
 from agent.edits.draft import Draft, Known, Outcome, draft, outcome, small_draft
-from agent.edits.emptying import check_overrides_replaced, check_replaced
-from agent.edits.hosts_seen import HostsSeen
+from agent.edits.empty_input_check import check_overrides_replaced, check_replaced
+from agent.edits.host_facts import HostsSeen
 from agent.edits.lun_changes import LunChange
 from agent.edits.lun_references import headers_by_wwid, storages_by_wwid
-from agent.picture.picture import Picture
+from agent.edits.worker_thread import aside
+from agent.view.cluster_view import Picture
 from apply.config.login_portals import Allowed
 from apply.options.problems import Problem
 from gossip.engine import Engine

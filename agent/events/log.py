@@ -15,9 +15,9 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import structlog
 
-from agent.access.shares import Holder, Shares
+from agent.access.quotas import Holder, Shares
 from agent.events.kinds import AGENT_STOPPED, KINDS
-from agent.picture.cell_view import iso
+from agent.view.matrix.cell_json import iso
 from store.errors import PathmeshError
 from store.limits import limit
 

@@ -1,16 +1,16 @@
 """Which rows and cells of the matrix read otherwise than before, as events.
 
-What comes and goes again and again is told once (`agent.events.unrest`): one bad port under many LUNs would else fill the log.
+What comes and goes again and again is told once (`agent.events.flap_damping`): one bad port under many LUNs would else fill the log.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from agent.events.gist import same_gist
+from agent.events.change_filter import same_gist
+from agent.events.flap_damping import Key, Moved, Unrest
 from agent.events.path_events import PathEvent, path_events
-from agent.events.unrest import Key, Moved, Unrest
-from agent.picture.picture import Picture
+from agent.view.cluster_view import Picture
 from apply.cells.multipath_apply import ApplyDetail
 from store.codes.maps import FLAPPING, RECOVERING
 from store.errors import listed

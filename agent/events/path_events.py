@@ -7,7 +7,7 @@ known again.
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from agent.events.gist import Gist
+from agent.events.change_filter import Gist
 from apply.cells.multipath_map import MapDetail, MapMeasures
 from store.errors import listed
 from store.health.cells import CellView

@@ -5,14 +5,14 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from agent.judgement.cluster import Evidence
-from agent.judgement.parts import lun_by_lun, of_node, of_nodes, of_resources
-from agent.judgement.redundancy import WITH_PATHS
-from agent.judgement.verdict import Status, Verdict, lun_verdict, verdict
+from agent.diagnosis.cluster import Evidence
+from agent.diagnosis.nagios import Status, Verdict, lun_verdict, verdict
+from agent.diagnosis.redundancy import WITH_PATHS
+from agent.diagnosis.scope import lun_by_lun, of_node, of_nodes, of_resources
 from agent.node import Node
-from agent.picture.lun_names import lun_names
-from agent.reports.judged import evidence
+from agent.reports.diagnose import evidence
 from agent.reports.storages import storages_json
+from agent.view.lun_names import lun_names
 from store.codes.cluster import CATCHING_UP, JOINING, LEFT, NAME_TAKEN, RETIRED
 from store.codes.revocation import KEY_REPLACED
 from store.errors import UsageError, listed

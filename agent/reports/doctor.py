@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 from typing import Any
 
-from agent.disk.bootstrap import advertised
 from agent.node import Node
-from agent.picture.cell_view import lasting
-from agent.picture.reach import in_words, read_reach
-from agent.picture.skew import MOST_SECONDS
-from agent.reports.judged import judgement
+from agent.reports.diagnose import judgement
+from agent.statedir.bootstrap import advertised
+from agent.view.clock_skew import MOST_SECONDS
+from agent.view.connectivity import in_words, read_reach
+from agent.view.matrix.cell_json import lasting
 from apply.config import recheck_wwid
 from gossip.peers.failure_detector import Opinion
 from gossip.peers.peer import LATELY_MS, Peer

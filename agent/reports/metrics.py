@@ -11,9 +11,9 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from agent import __version__
-from agent.judgement.cluster import Evidence
-from agent.judgement.parts import lun_by_lun, of_node
-from agent.judgement.verdict import Status, lun_verdict, standing, status_of
+from agent.diagnosis.cluster import Evidence
+from agent.diagnosis.nagios import Status, lun_verdict, standing, status_of
+from agent.diagnosis.scope import lun_by_lun, of_node
 from agent.node import Node
 from agent.reports.check import of_storage, outdated, snapshot
 from agent.reports.status import node_json

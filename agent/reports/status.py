@@ -10,10 +10,10 @@ import msgspec
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.picture.cell_view import cell_json, iso
-from agent.picture.shared_answer import joined
-from agent.reports.judged import judgement
-from agent.reports.subsystems import subsystem_json
+from agent.reports.diagnose import judgement
+from agent.reports.nvme import subsystem_json
+from agent.view.matrix.cell_json import cell_json, iso
+from agent.view.single_flight import joined
 from apply.cells.multipath_apply import ApplyDetail, ToldFault
 from apply.cells.multipath_map import MapDetail
 from apply.options.wwid import device_path

@@ -5,7 +5,7 @@ from typing import Any
 
 from agent.edits.writer import problem_json
 from agent.node import Node
-from agent.picture.picture import Picture
+from agent.view.cluster_view import Picture
 from apply.cells.multipath_map import MapDetail
 from apply.cells.storage import PROXMOX_PREFIX, GroupDetail, GroupMeasures, SessionsDetail, StorageDetail
 from apply.config.model import Storage

@@ -12,7 +12,7 @@ from dataclasses import Field, dataclass, field, fields
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
-from agent.settings.kinds import (
+from agent.settings.value_types import (
     MAIL_ADDRESS,
     WILDCARDS,
     AbsolutePath,

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from starlette.responses import Response
 
-from agent.web.joining import ENTRY, join_modules
+from agent.web.bundler import ENTRY, join_modules
 
 STATIC = Path(__file__).with_name("static")
 TYPES = {

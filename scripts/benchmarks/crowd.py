@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from agent.disk.bootstrap import advertised
+from agent.statedir.bootstrap import advertised
 from gossip.engine import Engine
 from gossip.join.client import request_join, request_of
 from gossip.join.tokens import JoinToken

@@ -11,8 +11,8 @@ from random import Random
 
 import msgspec
 
-from agent.judgement.rows import judged_rows
-from agent.picture.cell_view import row_json
+from agent.diagnosis.rows import judged_rows
+from agent.view.matrix.cell_json import row_json
 from apply.config.expected_nodes import ExpectedNodes
 from apply.config.model import Lun, Model, OwnDefaults
 from apply.health.maps.derive import Memory, derive

@@ -3,9 +3,9 @@
 import contextlib
 from collections.abc import AsyncIterator, Mapping
 
-from agent.disk.birth import Birth, decode_birth
-from agent.disk.guard import Guard, write_guard
 from agent.settings.file import Settings
+from agent.statedir.node_identity import Birth, decode_birth
+from agent.statedir.watermark import Guard, write_guard
 from gossip.wire.keys import NodeKeys, verify
 from scripts.cluster.nodes import free_ports
 from store.database.sqlite import Database

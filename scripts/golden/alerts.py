@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from agent.alerts.report import Report, Sent
-from agent.alerts.troubles import Paths, Trouble, Watch
+from agent.alerts.delivery_state import Report, Sent
+from agent.alerts.problem_tracker import Paths, Trouble, Watch
 from store.codes.finding import About, finding
 from store.codes.maps import PATH_FAILED
 

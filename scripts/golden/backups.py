@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from agent.disk.backup import back_up
-from agent.disk.backup_format import packed, unpacked
-from agent.disk.bootstrap import init
-from agent.disk.recovery import COPY_MARKER, open_state
-from agent.disk.restore_swap import STAGED_KEYS
 from agent.settings.file import Settings
+from agent.statedir.backup import back_up
+from agent.statedir.backup_format import packed, unpacked
+from agent.statedir.bootstrap import init
+from agent.statedir.recovery import COPY_MARKER, open_state
+from agent.statedir.restore_swap import STAGED_KEYS
 from store.replica.edits import Edit, encode_body, seal
 
 _GOLDEN_BACKUP = Path(__file__).parents[2] / "tests/data/golden/backups-1/0002.backup"

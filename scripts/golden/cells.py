@@ -11,11 +11,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from agent.host.iscsi_logins import IscsiLogins
-from agent.picture.brief_rows import brief_cell
-from agent.picture.cell_view import cell_json, map_json
-from agent.picture.reach import Reach, reach_cell
+from agent.loops.storage.iscsi_logins import IscsiLogins
 from agent.reports.status import apply_json
+from agent.view.connectivity import Reach, reach_cell
+from agent.view.matrix.brief_json import brief_cell
+from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, apply_cell
 from apply.cells.node_facts import VisibleLun
 from apply.config.expected_nodes import ExpectedNodes

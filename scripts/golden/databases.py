@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from agent.disk.birth import Birth, encode_birth
+from agent.statedir.node_identity import Birth, encode_birth
 from scripts.golden.parts import CLUSTER, Writer, actor, key, member
 from store.database.sqlite import Database, DatabaseRecords
 from store.health.cells import MULTIPATH_MAP, Cell

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import msgspec
 
-from agent.disk.birth import Birth
-from agent.disk.key_change import FILE_NAME, prepared, write_change
-from agent.host.in_effect import SectionsInEffect
-from agent.picture.config_view import ConfigView
-from agent.picture.maintenance import PREFIX as MAINTENANCE
-from agent.picture.own_time import Mark, Reading
-from agent.picture.terms import Term
+from agent.loops.last_applied import SectionsInEffect
+from agent.statedir.key_change import FILE_NAME, prepared, write_change
+from agent.statedir.node_identity import Birth
+from agent.view.config_view import ConfigView
+from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
+from agent.view.expiry.persistent_clock import Mark, Reading
+from agent.view.expiry.timers import Term
 from gossip.wire.keys import NodeKeys, verify
 from store.document import Options
 from store.kv import MemoryRecords

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from agent.judgement.cluster import Evidence, Judgement, judge
-from agent.judgement.rows import JUDGES, judged_rows
+from agent.diagnosis.cluster import Evidence, Judgement, judge
+from agent.diagnosis.rows import JUDGES, judged_rows
 from apply.cells.apply_outcome import BEHIND_SECONDS
 from apply.cells.storage import PROXMOX_PREFIX
 from store.codes.entry import Code

@@ -15,17 +15,17 @@ from typing import Any, TypeVar
 import pytest
 
 from agent.api.server import LocalServer
-from agent.cluster.endings import Endings
-from agent.cluster.members import Members
-from agent.disk.birth import Birth
-from agent.disk.bootstrap import init
 from agent.edits.writer import Writer
 from agent.events.alarms import Alarms
 from agent.main import opened
+from agent.membership.members import Members
+from agent.membership.removal import Endings
 from agent.node import Node
-from agent.picture.picture import Picture
 from agent.reports.status import _document, lun_json
 from agent.settings.file import Settings, load
+from agent.statedir.bootstrap import init
+from agent.statedir.node_identity import Birth
+from agent.view.cluster_view import Picture
 from apply.multipathd.client import MultipathdClient
 from apply.simulated.server import serve
 from gossip.engine import Engine

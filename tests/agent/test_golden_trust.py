@@ -5,12 +5,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.disk.key_change import read_change
-from agent.host.in_effect import SectionsInEffect
-from agent.picture.config_view import ConfigView
-from agent.picture.maintenance import PREFIX, maintenance_value
-from agent.picture.own_time import Reading
-from agent.picture.terms import Terms
+from agent.loops.last_applied import SectionsInEffect
+from agent.statedir.key_change import read_change
+from agent.view.config_view import ConfigView
+from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.persistent_clock import Reading
+from agent.view.expiry.timers import Terms
 from gossip.wire.keys import verify
 from store.kv import MemoryRecords
 from store.replica.edits import decode_edit

@@ -8,8 +8,8 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.judgement.rows import judged_rows
-from agent.judgement.wording import in_brief
+from agent.diagnosis.grouping import in_brief
+from agent.diagnosis.rows import judged_rows
 from apply.cells.storage import PROXMOX_PREFIX
 from scripts.cluster.nodes import Cluster, running, wait_for
 from store.codes.host import DAEMON

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from anyio.to_thread import run_sync
 
-from agent.disk.bootstrap import init
 from agent.main import opened
+from agent.statedir.bootstrap import init
 from store.database.sqlite import FILE_NAME, Database
 from store.errors import PathmeshError
 

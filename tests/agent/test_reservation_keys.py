@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Any
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from scripts.cluster.nodes import wait_for
 
 A = "360014050000000100004000800000000"

@@ -17,8 +17,8 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.root import root
-from agent.disk.bootstrap import join
 from agent.edits.writer import Expected
+from agent.statedir.bootstrap import join
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from scripts.reference.situations import GROUP, SITUATIONS, SUBSYSTEM, Situation
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell

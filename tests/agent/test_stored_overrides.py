@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from apply.config.checks.validate import check_edit, check_overrides, refused
 from apply.files.render import OVERRIDES
 from scripts.cluster.nodes import wait_for

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from gossip.wire.codec import encode
 from gossip.wire.keys import NodeKeys
 from gossip.wire.messages import Delta, Hello, Message

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from agent.disk.backup import back_up
-from agent.disk.restore import restore
 from agent.settings.file import Settings, load
+from agent.statedir.backup import back_up
+from agent.statedir.restore import restore
 from scripts.cluster.nodes import Node, free_ports, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from agent.disk.key_change import read_change
+from agent.statedir.key_change import read_change
 from scripts.cluster.nodes import free_ports, together, wait_for
 from scripts.cluster.sample import LUN_A, LUN_B
 from store.failpoints import FAILPOINTS

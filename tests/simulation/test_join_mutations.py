@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from agent.disk import bootstrap
 from agent.settings.file import Settings, load
+from agent.statedir import bootstrap
 from gossip.join.messages import JoinCode, JoinReply, JoinRequest
 from gossip.join.token_text import TokenCode
 from gossip.join.tokens import JoinToken, TokenBook, TokenRecord

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 import msgspec
 import pytest
 
-import agent.disk.recovery
+import agent.statedir.recovery
 import store.replica.registers
 from gossip.causal_stability import Stability
 from gossip.engine import Engine
@@ -190,7 +190,7 @@ def retired_authors_believed(patch: Patch) -> None:
 
 def keys_not_checked(patch: Patch) -> None:
     """A node starts with whatever keys it finds."""
-    patch.setattr(agent.disk.recovery, "check_keys", lambda *args: None)
+    patch.setattr(agent.statedir.recovery, "check_keys", lambda *args: None)
 
 
 def damaged_edit_believed(patch: Patch) -> None:

@@ -11,8 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.disk.birth import Birth, decode_birth
 from agent.settings.file import Settings
+from agent.statedir.node_identity import Birth, decode_birth
 from gossip.wire.keys import verify
 from scripts.golden import databases, parts
 from scripts.golden.__main__ import main

@@ -5,13 +5,13 @@ from typing import Any
 from starlette.requests import Request
 from starlette.responses import Response
 
-from agent.api.catching_up import is_caught_up
 from agent.api.requests import etag, json_response, whole
 from agent.api.routes import Access, Operation, ParameterKind, Query
+from agent.api.startup_gate import is_caught_up
 from agent.node import Node
-from agent.picture.cell_view import cell_json, map_json
-from agent.reports.rendered import rendered_for
+from agent.reports.peer_files import rendered_for
 from agent.reports.status import apply_json, node_json, status_body
+from agent.view.matrix.cell_json import cell_json, map_json
 from apply.cells.multipath_map import MapDetail
 from store.codes.cluster import JOINING, LEFT, NAME_TAKEN
 from store.errors import UnavailableError, UsageError

@@ -23,13 +23,13 @@ from agent.api.requests import (
     wants_text,
 )
 from agent.api.routes import DRY, DRY_REASON, PREVIEW, Access, Operation
-from agent.edits.aside import aside, read_aside
+from agent.edits.error_positions import placed
 from agent.edits.lun_references import places_by_wwid, storages_by_wwid
-from agent.edits.placing import placed
+from agent.edits.worker_thread import aside, read_aside
 from agent.edits.writer import AT_ONCE, Change, Expected, Refused, problem_json
 from agent.node import Node
-from agent.picture.config_view import ConfigView
-from agent.picture.lun_names import lun_names
+from agent.view.config_view import ConfigView
+from agent.view.lun_names import lun_names
 from apply.config.checks.validate import canonical
 from apply.config.importing.detect_format import Kind, instead
 from apply.config.importing.own_format import all_issues, places

@@ -9,11 +9,11 @@ from starlette.responses import Response
 
 from agent.api.requests import Reason, Values, body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation
-from agent.edits.edit_view import why_applied
-from agent.edits.past import Before
+from agent.edits.history.edit_json import why_applied
+from agent.edits.history.previous_values import Before
 from agent.node import Node
-from agent.picture.cell_view import iso
-from agent.picture.lun_names import lun_names
+from agent.view.lun_names import lun_names
+from agent.view.matrix.cell_json import iso
 from apply.options.normalize import option_texts
 from store.document import WWID_PREFIX
 from store.errors import UsageError

@@ -9,10 +9,10 @@ from starlette.responses import Response
 
 from agent.api.requests import body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation
-from agent.edits.disks import accept_size, confirm_disk
-from agent.judgement.disks import identity_of
+from agent.diagnosis.disks import identity_of
+from agent.edits.accept.disks import accept_size, confirm_disk
 from agent.node import Node
-from agent.picture.lun_names import lun_names
+from agent.view.lun_names import lun_names
 from apply.health.disk_identity import Confirmation
 
 

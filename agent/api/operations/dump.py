@@ -14,11 +14,11 @@ from agent.api.operations.cluster import maps_document
 from agent.api.operations.membership import reach_of
 from agent.api.requests import json_response
 from agent.api.routes import Operation, Query
-from agent.edits.rollout import newest, rollout
+from agent.edits.history.rollout import newest, rollout
 from agent.node import Node
+from agent.reports.diagnose import judgement
 from agent.reports.doctor import diagnose
-from agent.reports.hidden_keys import without_keys
-from agent.reports.judged import judgement
+from agent.reports.redact import without_keys
 from agent.reports.status import status_body
 from agent.reports.storages import storages_json
 from apply.cells.multipath_map import MapDetail

@@ -10,7 +10,7 @@ from starlette.responses import Response
 
 from agent.access import name_service
 from agent.access.clients import Client
-from agent.access.shares import Holder, Rank, holder_of
+from agent.access.quotas import Holder, Rank, holder_of
 from agent.api.event_stream import TYPE, EventStream, sent_event
 from agent.api.operations.matrix import matrix_version
 from agent.api.requests import flag, json_response, whole

@@ -6,7 +6,7 @@ from starlette.responses import Response
 
 from agent.api.requests import Reason, body_as, digest_of, etag, flag, json_response, whole
 from agent.api.routes import DRY, Access, Operation, ParameterKind, Query
-from agent.edits.rollout import newest, rollout
+from agent.edits.history.rollout import newest, rollout
 from agent.node import Node
 from store.errors import UsageError
 

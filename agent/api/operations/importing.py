@@ -9,10 +9,10 @@ from starlette.responses import Response
 
 from agent.api.requests import body_undecided, digest_of, etag, flag, json_response, reason_of
 from agent.api.routes import DRY_REASON, Access, Operation
-from agent.edits.aside import aside, read_aside
-from agent.edits.emptying import NoSection
+from agent.edits.empty_input_check import NoSection
+from agent.edits.error_positions import placed
 from agent.edits.lun_references import headers_by_wwid, places_by_wwid
-from agent.edits.placing import placed
+from agent.edits.worker_thread import aside, read_aside
 from agent.edits.writer import Expected, Refused, problem_json
 from agent.node import Node
 from apply.config.effective_changes import effects, named

@@ -10,16 +10,16 @@ from starlette.responses import Response
 
 from agent.api.requests import body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation
-from agent.edits.accept import AcceptedPaths, accept, no_more
-from agent.edits.accept_namespaces import accept_namespaces, namespace_losses
-from agent.edits.adapters import accept_adapter
-from agent.host.ports import host_ports
-from agent.judgement.wording import in_brief
+from agent.diagnosis.grouping import in_brief
+from agent.edits.accept.adapter import accept_adapter
+from agent.edits.accept.namespaces import accept_namespaces, namespace_losses
+from agent.edits.accept.paths import AcceptedPaths, accept, no_more
+from agent.loops.health.hba_ports import host_ports
 from agent.node import Node
-from agent.picture.cell_view import cell_json, map_json
-from agent.picture.lun_names import lun_names
+from agent.reports.nvme import find_namespace, subsystem_json
 from agent.reports.status import lun_json
-from agent.reports.subsystems import find_namespace, subsystem_json
+from agent.view.lun_names import lun_names
+from agent.view.matrix.cell_json import cell_json, map_json
 from apply.health.unconfigured_luns import is_local
 from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM
 from store.health.matrix import ShownCell

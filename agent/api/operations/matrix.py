@@ -11,9 +11,9 @@ from starlette.responses import Response
 from agent.api.requests import etag, flag, whole
 from agent.api.routes import Operation, ParameterKind, Query
 from agent.node import Node
-from agent.picture.lun_names import lun_names
-from agent.picture.picture import KINDS
-from agent.picture.shared_answer import joined
+from agent.view.cluster_view import KINDS
+from agent.view.lun_names import lun_names
+from agent.view.single_flight import joined
 from store.errors import UsageError
 from store.health.matrix import CellState, RollUp
 from store.limits import limit

@@ -9,10 +9,10 @@ from starlette.responses import Response
 
 from agent.api.requests import Reason, body_as, flag, json_response, reason_of
 from agent.api.routes import DRY, DRY_REASON, Access, Operation, ParameterKind, Query
-from agent.cluster.admins import admins
+from agent.membership.admins import admins
 from agent.node import Node
-from agent.picture.reach import reach_document, read_reach
 from agent.reports.doctor import diagnose, recommendations
+from agent.view.connectivity import reach_document, read_reach
 from gossip.runner import boottime_ms
 from store.health.cells import GOSSIP_REACH
 

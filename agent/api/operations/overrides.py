@@ -7,9 +7,9 @@ from starlette.responses import PlainTextResponse, Response
 
 from agent.api.requests import body_text, digest_of, etag, flag, json_response, reason_of, wants_text
 from agent.api.routes import DRY_REASON, PREVIEW, Access, Operation
-from agent.edits.aside import aside
 from agent.edits.draft_preview import preview_of
-from agent.edits.emptying import check_overrides_replaced
+from agent.edits.empty_input_check import check_overrides_replaced
+from agent.edits.worker_thread import aside
 from agent.edits.writer import Change, Expected, Refused, Written, problem_json
 from agent.node import Node
 from apply.config.checks.validate import check_overrides

@@ -8,8 +8,8 @@ from starlette.responses import Response
 from agent.api.requests import json_response
 from agent.api.routes import Operation, Query
 from agent.node import Node
-from agent.picture.search import search
-from agent.picture.told import Moment
+from agent.view.reported_cells import Moment
+from agent.view.search import search
 from store.errors import UsageError
 from store.limits import limit
 

@@ -10,8 +10,8 @@ from starlette.responses import Response
 from agent.api.requests import body_as, flag, json_response
 from agent.api.routes import DRY, Access, Operation, Query
 from agent.node import Node
-from agent.picture.lun_names import lun_names
 from agent.reports.storages import storages_json, volumes_json
+from agent.view.lun_names import lun_names
 from apply.config.login_portals import PORTAL_PREFIX
 from apply.options.portals import MOST, canonical_portal
 from store.errors import PathmeshError, UsageError

@@ -15,7 +15,7 @@ from agent.access.web_sessions import WebSession
 from agent.api.requests import json_response
 from agent.api.routes import Access, Operation
 from agent.node import Node
-from agent.picture.cell_view import iso
+from agent.view.matrix.cell_json import iso
 from store.errors import UnavailableError, UsageError
 from store.limits import limit
 

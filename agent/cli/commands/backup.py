@@ -27,7 +27,7 @@ def backup(console: Console, file: Path) -> None:
     Example:
       pathmesh backup /root/n1.backup
     """
-    from agent.disk.backup import back_up
+    from agent.statedir.backup import back_up
 
     label = back_up(console.settings(), file)
     size = file.stat().st_size
@@ -49,7 +49,7 @@ def restore(console: Console, file: Path) -> None:
     Example:
       systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
     """
-    from agent.disk.restore import restore as bring_back
+    from agent.statedir.restore import restore as bring_back
 
     label, kept = bring_back(console.settings(), file)
     if console.output == "json":

@@ -48,7 +48,7 @@ def _lines(console: Console, finding: Mapping[str, Any]) -> list[str]:
 
 
 def _without_agent(console: Console, fault: AgentUnreachable) -> list[Mapping[str, Any]]:
-    from agent.reports.checkup import examine
+    from agent.reports.offline_doctor import examine
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
 

@@ -6,7 +6,7 @@ from typing import Any
 import click
 
 from agent.cli.base import Group
-from agent.cli.commands.trust import say_backups_obsolete, tell_falls, with_new_keys
+from agent.cli.commands.member_recovery import say_backups_obsolete, tell_falls, with_new_keys
 from agent.cli.console import Console
 from agent.cli.output import text_of
 from agent.cli.writes import Write, check_digest, read_document, write_options

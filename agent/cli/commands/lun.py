@@ -10,12 +10,12 @@ from agent.cli.client import AgentClient, quoted
 from agent.cli.commands.lun_disk import accept_size, confirm_disk
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
-from agent.cli.lun_screen import show_lun
 from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, Worded, size_text, text_of
-from agent.cli.rank import last_path_nodes, lun_rank
-from agent.cli.selection import LUN_STATES, Selection
-from agent.cli.subsystem_screen import list_lines, show_subsystem
-from agent.cli.watching import show_list, watch_options
+from agent.cli.screens.filters import LUN_STATES, Selection
+from agent.cli.screens.lun import show_lun
+from agent.cli.screens.nvme import list_lines, show_subsystem
+from agent.cli.screens.sort_order import last_path_nodes, lun_rank
+from agent.cli.screens.watch import show_list, watch_options
 from agent.cli.writes import (
     EDITS,
     WWIDS,
@@ -33,7 +33,7 @@ from agent.cli.writes import (
     told_first,
     write_options,
 )
-from agent.judgement.rank import LAST_PATH
+from agent.diagnosis.rank import LAST_PATH
 from store.errors import PathmeshError, listed
 
 LUNS = "/v1/luns"

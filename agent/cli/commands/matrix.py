@@ -9,9 +9,9 @@ import click
 from agent.cli.base import Command
 from agent.cli.client import quoted
 from agent.cli.console import Console
-from agent.cli.matrix_screen import NOTHING, screen
-from agent.cli.selection import Selection
-from agent.cli.watching import keep_showing, watch_options
+from agent.cli.screens.filters import Selection
+from agent.cli.screens.matrix import NOTHING, screen
+from agent.cli.screens.watch import keep_showing, watch_options
 from agent.cli.writes import WWIDS
 
 

@@ -7,7 +7,7 @@ import click
 
 from agent.cli.base import Command, Group, Misuse
 from agent.cli.client import quoted
-from agent.cli.commands import trust
+from agent.cli.commands import member_recovery
 from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, short, text_of
 from agent.cli.writes import Duration, Write, check_digest, unless_done, write_options
@@ -59,7 +59,15 @@ def list_members(console: Console) -> None:
     console.table(("MEMBER", "ROLE", "STATE", "LIVENESS", "ACTOR", "AGE", "ENDPOINTS"), rows, empty="no members")
 
 
-for verb in (trust.evict, trust.fallen, trust.find, trust.promote, trust.split, trust.take_over, trust.vote):
+for verb in (
+    member_recovery.evict,
+    member_recovery.fallen,
+    member_recovery.find,
+    member_recovery.promote,
+    member_recovery.split,
+    member_recovery.take_over,
+    member_recovery.vote,
+):
     member.add_command(verb)
 
 
@@ -172,7 +180,7 @@ def cluster() -> None:
     """Show the feature level of the cluster, raise it after an upgrade, or begin a new cluster."""
 
 
-cluster.add_command(trust.anew)
+cluster.add_command(member_recovery.anew)
 
 
 @cluster.command("level")

@@ -9,9 +9,9 @@ from agent.cli.base import Group
 from agent.cli.client import quoted
 from agent.cli.console import Console
 from agent.cli.output import Cell, Painted, Worded, age_text, aligned, printable, size_text, text_of
-from agent.cli.selection import NODE_STATES, Selection
-from agent.cli.status_screen import state_text
-from agent.cli.watching import show_list, watch_options
+from agent.cli.screens.filters import NODE_STATES, Selection
+from agent.cli.screens.status import state_text
+from agent.cli.screens.watch import show_list, watch_options
 
 _PATH_ROLES = {
     "active": "healthy",

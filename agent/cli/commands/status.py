@@ -7,9 +7,9 @@ import click
 
 from agent.cli.base import Command
 from agent.cli.console import Console
-from agent.cli.selection import LUN_STATES, NODE_STATES, Selection
-from agent.cli.status_screen import screen, show_selected, show_status
-from agent.cli.watching import keep_showing, watch_options
+from agent.cli.screens.filters import LUN_STATES, NODE_STATES, Selection
+from agent.cli.screens.status import screen, show_selected, show_status
+from agent.cli.screens.watch import keep_showing, watch_options
 
 
 @click.command(cls=Command)

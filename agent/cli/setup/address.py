@@ -7,8 +7,8 @@ import click
 from agent.cli.base import Misuse
 from agent.cli.setup.terminal import Terminal
 from agent.settings.file import GossipSettings
-from agent.settings.kinds import WILDCARDS
 from agent.settings.own_addresses import Address, accepts, at, host_of, present, reachable
+from agent.settings.value_types import WILDCARDS
 
 
 def is_open(gossip: GossipSettings) -> bool:

@@ -11,7 +11,7 @@ from agent.cli.setup.address import choose, is_open
 from agent.cli.setup.maps import outlook
 from agent.cli.setup.terminal import opened
 from agent.settings import file
-from agent.settings.amend import adding
+from agent.settings.append import adding
 from agent.settings.file import Settings
 
 
@@ -24,7 +24,7 @@ def set_up(
     with opened(input_taken=token is not None) as terminal:
         added: dict[str, Any] = {}
         if address is not None or is_open(settings.gossip):
-            from agent.disk.bootstrap import check_new
+            from agent.statedir.bootstrap import check_new
 
             check_new(settings, token)  # nobody is asked in vain
             added = choose(settings.gossip, address, terminal)

@@ -1,4 +1,4 @@
-"""A model of a planned change of keys: the steps of `agent.cluster.rekeying`, in virtual time."""
+"""A model of a planned change of keys: the steps of `agent.membership.key_rotation`, in virtual time."""
 
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello

@@ -8,8 +8,8 @@ from random import Random
 import msgspec
 
 import gossip.repair.maintenance
-from agent.disk import recovery
-from agent.disk.birth import Birth
+from agent.statedir import recovery
+from agent.statedir.node_identity import Birth
 from gossip.engine import Engine
 from gossip.state import Identity
 from gossip.wire import codec

@@ -19,7 +19,7 @@ from agent.access.clients import Client, client_of, may_write
 from agent.access.name_service import MEMBERSHIP_SECONDS, NameService
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from scripts.cluster.nodes import free_ports
 
 NOBODY = 65534

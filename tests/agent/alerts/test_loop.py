@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from agent.alerts.delivery_state import DESTINATION
 from agent.alerts.loop import Alerts
-from agent.alerts.report import DESTINATION
 from agent.alerts.schedule import Due, Occasion
 from scripts.cluster import confined
 from scripts.cluster.nodes import Cluster, Node, together, wait_for

@@ -5,10 +5,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from agent.alerts.delivery_state import Report, Sent, decode_sent
 from agent.alerts.message import Message, Origin, compose
-from agent.alerts.report import Report, Sent, decode_sent
+from agent.alerts.problem_tracker import Paths, Trouble, Watch
 from agent.alerts.schedule import Due, Occasion, Schedule
-from agent.alerts.troubles import Paths, Trouble, Watch
 from scripts.golden.alerts import alert_files
 from store.codes.entry import Code
 from store.codes.finding import About, finding

@@ -12,7 +12,7 @@ import pytest
 
 from agent.access import clients
 from agent.api import connections
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import wait_for
 from store.limits import limit

@@ -8,7 +8,7 @@ import pytest
 
 from agent.api.app import OPERATIONS
 from agent.api.routes import ParameterKind, Query
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from gossip.sync import actor_choice
 from store.limits import LIMITS, Limit
 from store.replica import feature_level
@@ -18,7 +18,7 @@ WWID = "3624a9370e92ace0b12e941bf000cb4d5"
 NEW = WWID[:-1] + "6"
 CONF = f"multipaths {{\n\tmultipath {{\n\t\twwid {WWID}\n\t\talias other\n\t}}\n}}\n"
 ON_THE_HOST = {"POST /v1/storages/{id}/activate", "POST /v1/storages/{id}/create-vg"}
-"""These make no edit: see the tests of `agent.host.storage_acts`."""
+"""These make no edit: see the tests of `agent.loops.storage.actions`."""
 WITH_PEERS = {"POST /v1/keys/rotate", "POST /v1/keys/accept", "POST /v1/cluster/admin", "POST /v1/cluster/fallen"}
 """These need other nodes: see tests/cluster."""
 WITH_PATHS = {"POST /v1/adapters/accept"}

@@ -214,7 +214,7 @@ def test_head_is_get_without_a_body(lone: Any, operation: Operation) -> None:
 )
 def test_a_client_that_never_finishes_its_request_is_shown_out(lone: Any, monkeypatch: pytest.MonkeyPatch, start: bytes) -> None:
     monkeypatch.setattr(lone.server.config, "timeout_keep_alive", 0.2)
-    monkeypatch.setattr("agent.api.patience.HEAD_SECONDS", 0.2)
+    monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", 0.2)
     head = start.replace(b"\r\n\r\n", f"\r\nIf-Match: {lone.digest('/v1/overrides')}\r\n\r\n".encode())
     lone.client.close()
     with socket.socket(socket.AF_UNIX) as connection:
@@ -231,7 +231,7 @@ def test_a_later_head_must_be_whole_in_time_too(lone: Any, monkeypatch: pytest.M
         connection.connect(str(lone.settings.api.socket))
         connection.sendall(b"HEAD /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
         assert connection.recv(4096).endswith(b"\r\n\r\n")
-        monkeypatch.setattr("agent.api.patience.HEAD_SECONDS", 0.05)
+        monkeypatch.setattr("agent.api.timeouts.HEAD_SECONDS", 0.05)
         connection.sendall(b"GET /healthz HT")
         assert connection.recv(1) == b""
 

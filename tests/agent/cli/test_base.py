@@ -212,7 +212,7 @@ def test_status_imports_nothing_heavy(fake_agent: Any) -> None:
     assert result.returncode == 0, result.stderr
     loaded = result.stdout.splitlines()[-1]
     assert loaded.startswith("loaded [] ")
-    assert "agent.cli.status_screen" in loaded
+    assert "agent.cli.screens.status" in loaded
     assert "agent.cli.commands.lun" not in loaded
 
 

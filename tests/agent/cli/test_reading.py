@@ -17,7 +17,7 @@ import pytest
 from click.testing import Result
 
 from agent.cli.console import problem_text
-from agent.cli.status_screen import paths_text
+from agent.cli.screens.status import paths_text
 from store.codes.host import MODULE_MISSING
 from store.codes.table import TABLE
 

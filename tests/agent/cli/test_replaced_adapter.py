@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from scripts.cluster.nodes import wait_for
 from store.health.cells import MULTIPATH_MAP
 

@@ -12,11 +12,11 @@ import pytest
 
 from agent.cli.setup.maps import outlook
 from agent.cli.setup.terminal import Terminal
-from agent.disk.bootstrap import advertised
-from agent.disk.guard import read_guard
-from agent.settings.amend import adding
+from agent.settings.append import adding
 from agent.settings.file import load
 from agent.settings.own_addresses import Address
+from agent.statedir.bootstrap import advertised
+from agent.statedir.watermark import read_guard
 from store.errors import UnavailableError
 
 ONE = {"127.0.0.1": "lo", "169.254.0.2": "idrac", "172.17.0.1": "docker0", "2001:db8::1": "vmbr0", "10.0.0.1": "vmbr0"}
@@ -27,7 +27,7 @@ def addresses(monkeypatch):
     has = dict(ONE)
     for module in ("agent.cli.setup.address", "agent.settings.own_addresses"):
         monkeypatch.setattr(f"{module}.present", lambda: [Address(ip_address(ip), name) for ip, name in has.items()])
-    monkeypatch.setattr("agent.disk.bootstrap._routed_address", lambda: None)
+    monkeypatch.setattr("agent.statedir.bootstrap._routed_address", lambda: None)
     return has
 
 

@@ -1,8 +1,8 @@
 """The notes and the problems on the status screen."""
 
 from agent.cli.console import Console
-from agent.cli.selection import EVERYTHING
-from agent.cli.status_screen import FINDINGS_SHOWN, screen
+from agent.cli.screens.filters import EVERYTHING
+from agent.cli.screens.status import FINDINGS_SHOWN, screen
 
 
 def status_text(**document):

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from apply.cells.node_facts import NodeFacts
 from scripts.cluster.nodes import wait_for
 from store.replica.feature_level import LEVEL
@@ -21,7 +21,7 @@ def node(tmp_path_factory: pytest.TempPathFactory, settings_in: Any, live_node: 
     sections = ({f"wwid/{A}": {"alias": "pool", "comment": "x"}}, {"storage/san": {"type": "multipath"}}, {"defaults": {"verbosity": "3"}})
     plant_edits(settings, dict(zip(("n2", "n3", "n4"), sections, strict=True)))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("agent.api.catching_up.WAIT_SECONDS", 0)
+        patch.setattr("agent.api.startup_gate.WAIT_SECONDS", 0)
         with live_node(settings, luns=(A, B)) as running:
             wait_for("the map", lambda: running.get(f"/v1/luns/{A}")["nodes"]["n1"].get("paths", {}).get("usable"), 20)
             yield running

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from agent.edits import writer
 from agent.edits.draft import Known, draft, outcome, small_draft
 from agent.edits.writer import Expected
-from agent.picture.config_view import ConfigView
-from agent.picture.shared_texts import SharedTexts
+from agent.view.config_text_cache import SharedTexts
+from agent.view.config_view import ConfigView
 from apply.config.checks import validate
 from apply.config.host_facts import Array, NoHosts, Sighting
 from apply.config.model import build

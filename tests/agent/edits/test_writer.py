@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.edits.emptying import NoSection
+from agent.edits.empty_input_check import NoSection
 from agent.edits.writer import ConflictOpen, Expected, Refused, StaleDigest
 from apply.config.host_facts import Array
 from apply.config.model import Model, build

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
 from agent.main import opened
+from agent.statedir.bootstrap import init
 
 
 @pytest.mark.anyio

@@ -8,14 +8,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from agent.edits import hosts_seen
-from agent.edits.own_daemon import OwnDaemon
-from agent.picture.maintenance import PREFIX, maintenance_value
-from agent.picture.reach import Reach, reach_cell
+from agent.edits import host_facts
+from agent.edits.local_multipathd import OwnDaemon
 from agent.reports import doctor
+from agent.reports.diagnose import judgement
 from agent.reports.doctor import diagnose
-from agent.reports.judged import judgement
-from agent.reports.standing import standing
+from agent.reports.node_findings import standing
+from agent.view.connectivity import Reach, reach_cell
+from agent.view.expiry.maintenance import PREFIX, maintenance_value
 from apply.multipathd.topology import Live, Topology
 from apply.syntax.reader import NOTHING
 from gossip.causal_stability import Stability
@@ -82,7 +82,7 @@ async def test_the_flags_of_this_nodes_maps_are_findings(first: Any) -> None:
 
 async def test_the_daemons_table_is_worked_out_once_for_all_who_ask(first: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[Live | None] = []
-    monkeypatch.setattr(hosts_seen, "OwnDaemon", lambda live: asked.append(live) or OwnDaemon(live))
+    monkeypatch.setattr(host_facts, "OwnDaemon", lambda live: asked.append(live) or OwnDaemon(live))
     first.picture.multipathd = live = Live(1, NOTHING, Topology(()), {})
     await first.writer.record({"defaults": {"no-path-retry": "5"}})
     assert problems(first) == problems(first) == [] and asked == [live]

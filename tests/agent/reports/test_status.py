@@ -8,9 +8,9 @@ import msgspec
 import pytest
 
 from agent.edits.writer import Expected
-from agent.picture.maintenance import maintenance_value
-from agent.picture.picture import Picture
 from agent.reports.status import node_json, status_body
+from agent.view.cluster_view import Picture
+from agent.view.expiry.maintenance import maintenance_value
 from gossip.events import Publish
 from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, STORAGE, Cell
 from store.health.matrix import Reporter
@@ -156,8 +156,8 @@ async def test_what_is_kept_equals_what_is_worked_out_anew(
     await everybody(cluster, eventually)
     node, word = cluster["n1"], dict.fromkeys(cluster.nodes, Reporter.FRESH)
     ages: dict[str, float | None] = {}
-    monkeypatch.setattr("agent.picture.picture.AT_ONCE", 2)
-    monkeypatch.setattr("agent.picture.shared_answer.BYTES_A_TURN", 1000)
+    monkeypatch.setattr("agent.view.cluster_view.AT_ONCE", 2)
+    monkeypatch.setattr("agent.view.single_flight.BYTES_A_TURN", 1000)
     monkeypatch.setattr(Picture, "age_seconds", lambda _, name: ages[name])
     monkeypatch.setattr(node.engine, "published_reporter", word.get)
     for _ in range(80):
@@ -194,7 +194,7 @@ async def test_an_edit_costs_only_the_rows_that_it_touches(memory_cluster: Any) 
 
 
 async def test_what_changes_between_the_turns_is_in_the_answer(memory_cluster: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("agent.picture.picture.AT_ONCE", 1)
+    monkeypatch.setattr("agent.view.cluster_view.AT_ONCE", 1)
     node = memory_cluster("n1")["n1"]
     node.runner.observe([Cell(MULTIPATH_MAP, wwid, "healthy") for wwid in LUNS])
     node.picture.row_keys()

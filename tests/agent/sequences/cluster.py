@@ -18,15 +18,15 @@ from unittest.mock import patch
 from agent.alerts.destinations import Destination, NotSent
 from agent.alerts.loop import Alerts
 from agent.alerts.message import Message
-from agent.cluster.members import Members
-from agent.disk.birth import Birth
 from agent.edits.writer import Expected, Writer
 from agent.events.alarms import Alarms
-from agent.host.loops import Host
-from agent.host.poll_loop import PollLoop
-from agent.host.state import HostState
-from agent.picture.picture import Picture
+from agent.loops.health.poll import PollLoop
+from agent.loops.host import Host
+from agent.loops.shared_state import HostState
+from agent.membership.members import Members
 from agent.settings.file import GossipSettings, MultipathSettings, NodeSettings, Settings
+from agent.statedir.node_identity import Birth
+from agent.view.cluster_view import Picture
 from apply.cells.apply_outcome import ApplyOutcome, ApplyState
 from apply.health.collect import HealthCollector
 from apply.host.path_facts import NoFacts
@@ -64,7 +64,7 @@ class Clock:
         collector = partial(HealthCollector, monotonic=self.monotonic, wall=self.wall)
         with (
             patch.multiple(time, monotonic=self.monotonic, time=self.wall, clock_gettime_ns=lambda _: self.gossip_ms * 1_000_000),
-            patch("agent.host.poll_loop.HealthCollector", collector),
+            patch("agent.loops.health.poll.HealthCollector", collector),
         ):
             yield
 

@@ -11,8 +11,8 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
 
-from agent.edits.accept import accept
-from agent.edits.disks import accept_size, confirm_disk
+from agent.edits.accept.disks import accept_size, confirm_disk
+from agent.edits.accept.paths import accept
 from store.errors import UsageError
 from tests.agent.sequences import invariants
 from tests.agent.sequences.cluster import Agent, Clock, Cluster, device

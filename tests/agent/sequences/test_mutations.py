@@ -7,11 +7,11 @@ import msgspec
 import pytest
 
 import agent.alerts.pending
-import agent.judgement.maps
+import agent.diagnosis.maps
 import apply.health.holddown
 import apply.health.maps.derive
+from agent.alerts.problem_tracker import Watch
 from agent.alerts.schedule import Schedule
-from agent.alerts.troubles import Watch
 from store.codes.entry import Severity
 from store.codes.maps import FLAPPING
 from tests.agent.sequences import scenarios
@@ -41,7 +41,7 @@ def flapping_reads_healthy(patch: Patch) -> None:
         return msgspec.structs.replace(with_history(cell, history), state=cell.state)
 
     patch.setattr(apply.health.holddown, "with_history", mutant)
-    patch.setattr(agent.judgement.maps, "_is_up_but_flapping", lambda _: False)
+    patch.setattr(agent.diagnosis.maps, "_is_up_but_flapping", lambda _: False)
 
 
 def errors_wait_for_the_gathering_time(patch: Patch) -> None:
@@ -60,8 +60,8 @@ def maintenance_resolves_problems(patch: Patch) -> None:
 
 def risk_ends_with_the_agent(patch: Patch) -> None:
     """The last report of an unreachable node does not count."""
-    disk_reports = agent.judgement.maps.disk_reports
-    patch.setattr(agent.judgement.maps, "disk_reports", lambda shown: {n: each for n, each in disk_reports(shown).items() if each.current})
+    disk_reports = agent.diagnosis.maps.disk_reports
+    patch.setattr(agent.diagnosis.maps, "disk_reports", lambda shown: {n: each for n, each in disk_reports(shown).items() if each.current})
 
 
 def size_is_not_remembered(patch: Patch) -> None:

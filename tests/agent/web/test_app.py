@@ -18,7 +18,7 @@ import pytest
 from agent.access.clients import Client
 from agent.api.app import OPERATIONS
 from agent.api.routes import Access
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from agent.web.headers import SECURITY_HEADERS
 from scripts.cluster.nodes import free_ports, wait_for
 from store.limits import limit

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from agent.events.kinds import KINDS
+from agent.web.bundler import JOINED, join_modules
 from agent.web.files import STATIC, TYPES, load_files, read_sources
 from agent.web.icons import counting_icons
-from agent.web.joining import JOINED, join_modules
 from agent.web.page import CODES, EVENTS, page_files
 from store.codes.table import TABLE
 

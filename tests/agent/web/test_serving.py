@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from scripts.cluster.nodes import free_ports, wait_for
 
 

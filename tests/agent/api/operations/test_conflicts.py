@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 
 A = "3624a9370e92ace0b12e941bf000cb4d5"
 B = "360014050000000100004000800000000"

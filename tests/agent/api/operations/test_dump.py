@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from agent.api.operations import dump
-from agent.edits.history import History
+from agent.edits.history.log import History
 from apply.cells.multipath_map import with_uses
 from store.codes.files import DATABASE_FAILED
 from store.errors import UnavailableError

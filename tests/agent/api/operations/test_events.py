@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from agent.api.operations.events import HEARTBEAT_SECONDS
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from agent.web.files import load_files
 from gossip.peers.heartbeats import STALE_MS
 from scripts.cluster.nodes import wait_for

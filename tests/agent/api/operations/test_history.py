@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 from apply.cells.multipath_apply import APPLIED_CLOCK
 from scripts.cluster.nodes import wait_for
 

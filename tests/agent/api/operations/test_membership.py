@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from agent.cluster import levels
+from agent.membership import feature_level
 from store.replica.auth.members import MemberState
 
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ")
@@ -110,14 +110,14 @@ def test_the_doctor_finds_nothing_wrong_and_then_something(lone: Any) -> None:
 
 
 def test_the_level_is_shown_and_raised_by_what_members_speak(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    speaks = levels.level.LEVEL
+    speaks = feature_level.level.LEVEL
     found = lone.get("/v1/cluster/level")
     present, later = found["level"], speaks + 1
     assert found == {"level": present, "highest": speaks, "members": [{"name": "n1", "level": speaks}]}
     answer = lone.ask("PUT", "/v1/cluster/level", {"level": later})
     assert answer.status == 422 and answer.json["code"] == "level-not-spoken" and "n1" in answer.json["detail"]
     assert lone.ask("PUT", "/v1/cluster/level", {"level": present}).json["code"] == "exists"
-    monkeypatch.setattr(levels.level, "LEVEL", later)
+    monkeypatch.setattr(feature_level.level, "LEVEL", later)
     assert lone.ask("PUT", "/v1/cluster/level?dry_run=true", {"level": later}).json["level"] == present
     answer = lone.ask("PUT", "/v1/cluster/level", {"level": later, "reason": "all new"})
     assert answer.status == 200 and answer.json["level"] == later and answer.json["edit"]
@@ -139,5 +139,5 @@ def test_a_lone_node_that_leaves_is_told_so_everywhere(lone: Any) -> None:
     assert lone.write("PATCH", "/v1/config/defaults", {"set": {"polling-interval": 5}}).json["code"] == "left"
     assert "left" in [problem["code"] for problem in lone.get("/v1/status")["config"]["problems"]]
     assert "left" in [finding["code"] for finding in lone.get("/v1/doctor")["findings"]]
-    assert lone.ask("PUT", "/v1/cluster/level", {"level": levels.level.LEVEL + 2}).status == 403
+    assert lone.ask("PUT", "/v1/cluster/level", {"level": feature_level.level.LEVEL + 2}).status == 403
     assert lone.ask("POST", "/v1/members/tokens", {}).status == 403

@@ -19,9 +19,9 @@ from click.testing import Result
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agent.access.shares import Holder, Rank, Shares
+from agent.access.quotas import Holder, Rank, Shares
 from agent.cli.commands.events import Sent, messages
-from agent.disk.bootstrap import init
+from agent.statedir.bootstrap import init
 
 Run = Callable[..., Result]
 

@@ -1,0 +1,122 @@
+"""Operations on keys, on what fell with evicted members, on a lost admin, and on members that moved or split off."""
+
+import os
+
+import msgspec
+from starlette.requests import Request
+from starlette.responses import Response
+
+from agent.api.requests import Reason, body_as, flag, json_response
+from agent.api.routes import DRY, Access, Operation
+from agent.membership.split_brain import written_since
+from agent.node import Node
+from gossip.events import Located
+from gossip.wire.addresses import parse_endpoint
+from store.codes.files import CLONED
+from store.errors import PathmeshError, UsageError
+
+
+class RotateBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Give this node new keys; if the old ones have `leaked`, another admin has to sign the new ones."""
+
+    leaked: bool = False
+    reason: Reason = ""
+
+
+class CarriedBody(msgspec.Struct, forbid_unknown_fields=True):
+    """What other nodes have printed: a request for new keys, or votes."""
+
+    text: str
+    reason: Reason = ""
+
+
+class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Confirm the list of what fell that has this digest."""
+
+    digest: str
+    reason: Reason = ""
+
+
+class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
+    """Where a member is now: `tcp://HOST:PORT`."""
+
+    endpoint: str
+
+
+async def get_keys(node: Node, _: Request) -> Response:
+    return json_response(node.keys.describe())
+
+
+async def post_rotate(node: Node, request: Request) -> Response:
+    body, dry_run = await body_as(request, RotateBody), flag(request, "dry_run")
+    # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
+    if (fault := node.runner.refusal()) is not None and fault.code == CLONED:
+        raise fault
+    await (node.keys.give_up(dry_run=dry_run) if body.leaked else node.keys.rotate(reason=body.reason, dry_run=dry_run))
+    if not dry_run:
+        await node.members.revoke_tokens()  # they name the old key
+    return json_response({**node.keys.describe(), "dry_run": dry_run})
+
+
+async def post_accept(node: Node, request: Request) -> Response:
+    body = await body_as(request, CarriedBody)
+    return json_response(await node.keys.accept(body.text, reason=body.reason, dry_run=flag(request, "dry_run")))
+
+
+async def post_vote(node: Node, request: Request) -> Response:
+    _require_root(request)
+    return json_response({"vote": node.keys.vote(request.path_params["name"])})
+
+
+async def post_promote(node: Node, request: Request) -> Response:
+    body, dry_run = await body_as(request, CarriedBody), flag(request, "dry_run")
+    _require_root(request)
+    names = await node.keys.promote(body.text, reason=body.reason, dry_run=dry_run)
+    return json_response({"admin": node.birth.name, "voters": names, "dry_run": dry_run})
+
+
+def _require_root(request: Request) -> None:
+    if request.state.client.uid not in (0, os.geteuid()):
+        raise PathmeshError("only root speaks for this node in making an admin", code="forbidden", hint="run it as root")
+
+
+async def get_fallen(node: Node, _: Request) -> Response:
+    return json_response(node.endings.fallen())
+
+
+async def post_confirm(node: Node, request: Request) -> Response:
+    body, dry_run = await body_as(request, ConfirmBody), flag(request, "dry_run")
+    dot = await node.endings.confirm(body.digest, reason=body.reason, dry_run=dry_run)
+    return json_response({"edit": str(dot) if dot else None, "dry_run": dry_run})
+
+
+async def get_split(node: Node, _: Request) -> Response:
+    return json_response(written_since(node.runner.engine))
+
+
+async def put_address(node: Node, request: Request) -> Response:
+    """Nothing is written: the member has to answer there with its key, and then registers the address itself."""
+    body, name = await body_as(request, AddressBody), request.path_params["name"]
+    if name not in node.runner.engine.mesh.watched:
+        raise UsageError(f"no other member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
+    parse_endpoint(body.endpoint)
+    if node.runner.withdrawn:
+        node.runner.require_writable()
+    connected = node.runner.engine.connected(name)
+    if not connected:
+        node.runner.dispatch(Located(name, body.endpoint))
+    return json_response({"name": name, "connected": connected})
+
+
+W = Access.WRITE
+OPERATIONS = (
+    Operation("GET", "/v1/keys", get_keys, "This node's public keys, and how far their last change is"),
+    Operation("POST", "/v1/keys/rotate", post_rotate, "Give this node new keys", W, RotateBody, query=DRY),
+    Operation("POST", "/v1/keys/accept", post_accept, "Sign another member's new keys after a leak", W, CarriedBody, query=DRY),
+    Operation("POST", "/v1/members/{name}/vote", post_vote, "This node's vote for making a member an admin", W),
+    Operation("PUT", "/v1/members/{name}/address", put_address, "Look for a member at another address", W, AddressBody),
+    Operation("POST", "/v1/cluster/admin", post_promote, "Make this node an admin, by votes", W, CarriedBody, query=DRY),
+    Operation("GET", "/v1/cluster/fallen", get_fallen, "What fell with evicted members"),
+    Operation("POST", "/v1/cluster/fallen", post_confirm, "Confirm what fell: hosts follow", W, ConfirmBody, query=DRY),
+    Operation("GET", "/v1/cluster/split", get_split, "What was written here since another side retired this node"),
+)

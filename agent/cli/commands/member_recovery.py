@@ -1,0 +1,288 @@
+"""The verbs of `pathmesh member` and `cluster` for bad days: evicting, what fell, a lost admin, members that moved or split off."""
+
+import contextlib
+import time
+from collections.abc import Mapping
+from typing import Any
+
+import click
+
+from agent.cli.base import Command
+from agent.cli.client import quoted
+from agent.cli.console import Console
+from agent.cli.output import Worded
+from agent.cli.writes import (
+    Write,
+    check_digest,
+    edit_text,
+    guarding,
+    interactive,
+    names_nothing,
+    naming,
+    read_document,
+    unless_done,
+    write_options,
+)
+from store.errors import PathmeshError, listed
+from store.section_config import for_people, own_words, parse, to_document
+from store.section_config import write as write_text
+
+FALLEN = "/v1/cluster/fallen"
+FIND_SECONDS = 30
+RENEW_SECONDS = 60
+
+
+def tell_falls(console: Console, answer: Mapping[str, Any]) -> None:
+    """What an eviction fells, and what it leaves."""
+    falls, stays = answer.get("falls") or {}, answer.get("stays") or {}
+    for edit in falls.get("edits") or ():
+        console.say(f"falls: edit {edit_text(edit['edit'])} of {edit['author']}: {listed(edit['keys'], 5)}")
+    for what, words in (("luns", "LUNs"), ("members", "members")):
+        if falls.get(what):
+            console.say(f"falls: what it wrote there of the {words} {listed(falls[what], 20)}")
+    if not falls.get("edits"):
+        console.say("falls: no edit, LUN or member that is known here")
+    if stays.get("sections"):
+        console.say(f"stays: what it wrote of {listed(stays['sections'], 10)}; see `pathmesh config history`")
+    if stays.get("members"):
+        console.say(f"stays: the members that it let in: {listed(stays['members'], 20)}")
+    for warning in answer.get("warnings") or ():
+        console.problem({"severity": "warning", "message": warning})
+
+
+@click.command("evict", cls=Command)
+@click.argument("name")
+@write_options
+@click.pass_obj
+def evict(console: Console, name: str, write: Write) -> None:
+    """Remove a member that cannot be trusted: what this node has not seen of it falls, and so do members that it let in that way.
+
+    What falls and what stays is listed first. No host changes by it: see `member fallen`.
+
+    \b
+    Example:
+      pathmesh member evict n3 --reason "stolen"
+    """
+    client, path = console.client(), f"/v1/members/{quoted(name)}"
+    check_digest(client, write)
+    with unless_done(console, lambda: {"retired": name, "dry_run": write.dry_run}):
+        answer = client.request("DELETE", path, query={"evict": "true", "dry_run": "true"}).json()
+    if console.output != "json":
+        tell_falls(console, answer)
+    if not write.dry_run:
+        answer = client.request("DELETE", path, query={"reason": write.reason, "evict": "true"}).json()
+    if console.output == "json":
+        console.json(answer)
+        return
+    for token in answer.get("tokens") or ():
+        console.say(f"a join token of this node is live until {token['expires']} ({token['role']}): pathmesh token revoke {token['id']}")
+    if answer.get("other_admins"):
+        console.say(f"other tokens are known only where they were made: `pathmesh token ls` on {listed(answer['other_admins'], 20)}")
+    console.say(f"dry run: {name} would be removed, nothing was written" if write.dry_run else f"{name} is no member any more")
+
+
+@click.command("fallen", cls=Command)
+@click.option("--confirm", is_flag=True, help="Let the hosts follow the configuration without it; --digest is that of the list.")
+@write_options
+@click.pass_obj
+def fallen(console: Console, confirm: bool, write: Write) -> None:
+    """List what fell with evicted members. Hosts keep what they have for those entries until an admin confirms, or writes them anew."""
+    body = console.get(FALLEN)
+    if console.output != "json":
+        rows = [
+            [Worded(edit_text(e["edit"]), e["edit"]), e["author"], Worded(listed(e["keys"], 5), ",".join(e["keys"])), e["reason"]]
+            for e in body["edits"]
+        ]
+        console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), rows, empty="nothing fell")
+        if body["more_edits"]:
+            console.say(f"and {body['more_edits']} more edits")
+        for held in body["held"]:
+            then = (
+                "is removed"
+                if held["then"] is None
+                else "has " + (", ".join(f"{k}={v[:60]}" for k, v in held["then"].items()) or "no options")
+            )
+            console.say(f"once confirmed, {held['key']} {then}")
+    if confirm:
+        content = write.body(digest=guarding(write, lambda: str(body["digest"])))
+        body |= console.client().request("POST", FALLEN, query=write.flags, body=content).json()
+    if console.output == "json":
+        console.json(body)
+    elif confirm:
+        console.say(
+            "dry run: nothing was written" if write.dry_run else "confirmed: hosts follow" if body["edit"] else "nothing to confirm"
+        )
+    elif body["held"]:
+        console.say(f"on an admin node: pathmesh member fallen --confirm --digest {body['digest'][:12]}")
+
+
+@click.command("vote", cls=Command)
+@click.argument("name")
+@click.pass_obj
+def vote(console: Console, name: str) -> None:
+    """Print this node's vote for making a member an admin, while no admin is heard. For root; `member promote` takes it."""
+    answer = console.client().request("POST", f"/v1/members/{quoted(name)}/vote").json()
+    if console.output == "json":
+        console.json(answer)
+    else:
+        console.lines([answer["vote"]])
+
+
+@click.command("promote", cls=Command)
+@click.argument("source", metavar="FILE|-")
+@write_options
+@click.pass_obj
+def promote(console: Console, source: str, write: Write) -> None:
+    """Make this node an admin, with new keys, when none is left: by the votes of a majority of three or more members, its own counted.
+
+    \b
+    Example:
+      ssh root@n3 pathmesh member vote n2 | pathmesh member promote -
+    """
+    client, text = console.client(), read_document(source, own_words)
+    check_digest(client, write)
+    answer = client.request("POST", "/v1/cluster/admin", query=write.flags, body=write.body(text=text)).json()
+    if not write.dry_run:
+        with_new_keys(console)
+    if console.output == "json":
+        console.json(answer)
+    else:
+        console.say(f"{answer['admin']} {'would be' if write.dry_run else 'is'} an admin, by the votes of {listed(answer['voters'], 10)}")
+    if not write.dry_run:
+        say_backups_obsolete(console, answer["admin"])
+
+
+def say_backups_obsolete(console: Console, name: str) -> None:
+    """Tell the admin to make a new backup after this node's keys have changed."""
+    command = f"pathmesh backup ~/{name}-$(date +%F-%H%M%S).backup"
+    console.say(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
+
+
+def with_new_keys(console: Console) -> dict[str, Any]:
+    """This node's keys, once its agent goes on with the new ones."""
+    end = time.monotonic() + (console.timeout or RENEW_SECONDS)
+    while time.monotonic() < end:
+        with contextlib.suppress(PathmeshError):
+            keys: dict[str, Any] = console.get("/v1/keys")
+            if keys["state"] != "changing":
+                return keys
+        time.sleep(0.1)
+    raise PathmeshError("the new keys are made, but the agent does not answer with them", code="keys-changing", hint="look at its log")
+
+
+@click.command("find", cls=Command)
+@click.argument("name")
+@click.argument("address")
+@click.pass_obj
+def find(console: Console, name: str, address: str) -> None:
+    """Look for a member at a new address. Where all nodes have moved at once, name one of them on each of the others.
+
+    \b
+    Example:
+      pathmesh member find n1 10.1.0.11:7946
+    """
+    endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_SECONDS
+    end = time.monotonic() + seconds
+    console.say(f"looking for {name} at {endpoint}")
+    while not (answer := console.client().request("PUT", f"/v1/members/{quoted(name)}/address", body={"endpoint": endpoint}).json())[
+        "connected"
+    ]:
+        if time.monotonic() > end:
+            hint = (
+                f"Check that the agent of {name} listens there and can reach this node. If {name} changed its keys while this node was "
+                f"away, run this command on {name} instead, with this node's name and address. `pathmesh doctor` on {name} may show more."
+            )
+            raise PathmeshError(f"{name} has not answered at {endpoint} within {seconds:g} s", code="not-connected", hint=hint)
+        time.sleep(0.3)
+    if console.output == "json":
+        console.json(answer)
+    else:
+        console.say(f"{name} is connected")
+
+
+@click.command("split", cls=Command)
+@click.argument("source", metavar="[FILE|-]", required=False)
+@click.pass_obj
+def split(console: Console, source: str | None) -> None:
+    """After two sides have retired each other: print the entries that were written here since, for `config import` over there.
+
+    An import does not remove entries or options. To carry over removals too, pass an export of the other side as FILE. The command then
+    prints that export with all of this side's changes, for `config apply`.
+
+    \b
+    Example:
+      ssh root@n1 pathmesh config export | pathmesh member split - > both.cfg
+    """
+    body = console.get("/v1/cluster/split")
+    if not body["sides"]:
+        raise PathmeshError(
+            "this node has met no side that retired it", code="not-found", hint="admin nodes find it when they can talk again"
+        )
+    if source is not None:
+        with naming(source):
+            theirs = to_document(parse(read_document(source, own_words)))
+        if not theirs and not names_nothing(source):
+            raise PathmeshError("the other side's export has no entry", code="no-section", hint="if it is empty, name /dev/null")
+        both = theirs | to_document(parse(body["text"]))
+        body["text"] = for_people(write_text({key: value for key, value in both.items() if key not in body["removed"]}))
+    if console.output == "json":
+        console.json(body)
+        return
+    console.text(body["text"])
+    if body["removed"]:
+        console.say(f"removed here: {', '.join(body['removed'])}")
+    if not body["removals_complete"]:
+        console.say("older removals are not listed: see `pathmesh config history`")
+    if body["overrides"] is not None:
+        console.say("the overrides were changed here too: `pathmesh overrides show`")
+
+
+@click.command("take-over", cls=Command)
+@click.pass_obj
+def take_over(console: Console) -> None:
+    """Let this restored copy replace its original, which must be gone permanently. Stop the agent first.
+
+    A copy that has found its original running stays read-only and disconnected until you run this command on it. Never start the
+    original again afterwards.
+
+    \b
+    Example:
+      systemctl stop pathmesh && pathmesh member take-over && systemctl start pathmesh
+    """
+    import asyncio
+
+    from agent.membership.restored_copy import take_over as replace_original
+
+    name, changed = asyncio.run(replace_original(console.settings()))
+    if console.output == "json":
+        console.json({"node": name, "changed": changed})
+    elif changed:
+        console.say(f"This host is now {name}. Run `systemctl start pathmesh` on it, and never start the original again.")
+    else:
+        console.say(f"{name} is not a read-only copy: nothing to change")
+
+
+@click.command("anew", cls=Command)
+@click.option("--as-it-is", is_flag=True, help="Also with edits that are damaged, in conflict, or fell: the host may change then.")
+@click.option("--dry-run", is_flag=True, help="Only say what would happen.")
+@click.pass_obj
+def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
+    """Begin a new cluster with this node as its admin and the configuration that it has, when the old one has no admin left.
+
+    Nothing changes on the host. The old members are none of the new cluster, and the history is not taken along. Stop the agent first.
+    """
+    import asyncio
+
+    from agent.membership.force_new_cluster import begin_anew
+
+    settings = console.settings()
+    if not dry_run and interactive():
+        click.confirm("This node leaves its cluster for good. Go on?", abort=True, err=True)
+    begun = asyncio.run(begin_anew(settings, as_it_is=as_it_is, dry_run=dry_run))
+    if console.output == "json":
+        console.json({**begun._asdict(), "dry_run": dry_run})
+        return
+    what = f"the admin of a new cluster with {begun.sections} entries" + (
+        f", without {listed(begun.left_behind, 10)}" if begun.left_behind else ""
+    )
+    console.say(f"dry run: {begun.node} would be {what}" if dry_run else f"{begun.node} is {what}; now: systemctl start pathmesh")

@@ -1,0 +1,155 @@
+"""The commands that work on this node's own files: `init`, `join`, `agent`, `settings check`."""
+
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from agent.cli.base import Command, Group, Misuse, exits
+from agent.cli.console import Console
+from agent.cli.errors import FAILED
+from agent.cli.fast_status import serve
+from agent.cli.output import text_of
+
+if TYPE_CHECKING:
+    from agent.settings.file import Settings
+
+_address = click.option(
+    "--address",
+    metavar="IP",
+    help="The address of this host that other nodes reach; it goes into the settings file. If there are several, a terminal asks for it.",
+)
+_start = click.option(
+    "--start/--no-start", default=None, help="Whether to run `systemctl enable --now pathmesh`; default: a terminal asks, else not."
+)
+
+
+@click.command(cls=Command)
+@click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+@click.option("--cluster", metavar="NAME", default="pathmesh", show_default=True, help="The name of the new cluster.")
+@_address
+@_start
+@click.pass_obj
+def init(console: Console, name: str | None, cluster: str, address: str | None, start: bool | None) -> None:
+    """Make this node's keys and database, and a new cluster with it as the first admin.
+
+    \b
+    Example:
+      pathmesh init --name n1 --cluster san --start
+    """
+    settings = console.settings()
+    from agent.cli.setup.steps import set_up
+    from agent.statedir.bootstrap import init as make_cluster
+
+    chosen = name or settings.node.name
+
+    def make(settings: "Settings") -> str:
+        make_cluster(settings, chosen, cluster)
+        return f"{chosen} is the first node of cluster {cluster}"
+
+    set_up(console, settings, make, token=None, address=address, start=start)
+
+
+@click.command(cls=Command)
+@click.argument("token", nargs=-1, required=True, metavar="TOKEN")
+@click.option("--name", metavar="N", help="The node's name; default: the setting node.name, else the host name.")
+@_address
+@_start
+@click.pass_obj
+def join(console: Console, token: tuple[str, ...], name: str | None, address: str | None, start: bool | None) -> None:
+    """Make this node's keys and join the cluster that TOKEN is for; `-` reads it from standard input.
+
+    `pathmesh token create` makes one, on a node that is in the cluster. Blanks, line breaks and quotes that came into it do not matter.
+    Prefer `-`: every user of this host can read a command line in the process list. On a terminal it asks for the token.
+
+    \b
+    Example:
+      ssh root@n1 pathmesh token create | pathmesh join - --name n2 --start
+    """
+    settings = console.settings()
+    from agent.cli.setup.steps import set_up
+    from agent.statedir.bootstrap import join as join_cluster
+
+    chosen = name or settings.node.name
+    text = _read_token() if token == ("-",) else " ".join(token)  # a mail program may have put blanks into it
+
+    def make(settings: "Settings") -> str:
+        reply = join_cluster(settings, text, chosen)
+        return f"{chosen} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}"
+
+    set_up(console, settings, make, token=text, address=address, start=start)
+
+
+def _read_token() -> str:
+    """All of a pipe or a file; of a terminal as many lines as the token has, or up to an empty one."""
+    from agent.cli.writes import interactive
+    from gossip.join.token_text import READ_CHARS, is_cut_off
+    from store.text_decoding import undecided
+
+    try:
+        if not interactive():
+            return undecided(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 takes twice the room
+        click.echo("token: ", nl=False, err=True)
+        text = ""
+        while (line := sys.stdin.readline(READ_CHARS - len(text))).strip():
+            text += line
+            if not is_cut_off(text):
+                break
+    except OSError as error:
+        raise Misuse(f"standard input: {error.strerror}") from None
+    return text
+
+
+@click.command(cls=Command)
+@click.pass_obj
+def agent(console: Console) -> None:
+    """Run the agent of this node in the foreground, as the systemd unit does."""
+    exits(serve(console))
+
+
+@click.group(cls=Group)
+def settings() -> None:
+    """Check this node's settings file, and its file of CHAP credentials."""
+
+
+@settings.command("check")
+@click.pass_obj
+def check(console: Console) -> None:
+    """Check the settings file and list everything that is wrong; --verbose shows the values that hold.
+
+    The file of CHAP credentials is checked too, if there is one and this user may read it. Nothing of it is shown.
+    """
+    from agent.settings.file import DEFAULT_PATH
+    from agent.settings.file import check as check_file
+    from agent.settings.file import effective as values_of
+
+    chosen = Path(console.config) if console.config else None
+    found, faults = check_file(chosen)
+    file = str(chosen or DEFAULT_PATH)
+    values = values_of(found)
+    credentials = _credentials(console, found.multipath.chap_file)
+    if console.output == "json":
+        problems = [*(fault._asdict() for fault in faults), *credentials]
+        console.json({"file": file, "problems": problems, "settings": None if faults else values})
+    elif console.output == "tsv" or (console.verbose and not faults):
+        rows = [(f"{table}.{name}", text_of(value)) for table, row in values.items() for name, value in row.items()]
+        console.table(("SETTING", "VALUE"), rows)
+    for fault in faults:
+        console.problem({"key": fault.key, "message": f"{fault.message} ({file})", "hint": fault.hint})
+    for problem in credentials:
+        console.problem(problem)
+    if faults or credentials:
+        exits(FAILED)
+    console.say(f"{file}: good" if found.source else f"{file}: does not exist, every setting has its default")
+
+
+def _credentials(console: Console, file: Path) -> list[dict[str, str]]:
+    """What is wrong with the file of CHAP credentials. That only root may read it is right, and told."""
+    from apply.volumes.chap_file import read
+
+    if os.access(file, os.F_OK) and not os.access(file, os.R_OK):
+        console.say(f"{file}: not checked, for this user may not read it")
+        return []
+    return [{"key": "multipath.chap_file", "message": f"{fault} ({file})", "hint": ""} for fault in read(file).faults]

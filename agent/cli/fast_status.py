@@ -1,0 +1,60 @@
+"""A plain `pathmesh status` or `pathmesh agent` without click. Whatever is not plain is left to click.
+
+It would take a third of the first one's time to load, and stay in the second one's memory.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from agent.cli.console import Console
+from agent.cli.process import run_command
+
+
+def plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
+    """The console that click would make of `[--socket PATH | --config FILE] status [--json]`; None for any other command line."""
+    console, words = _after_options(arguments, environment)
+    if words not in (["status"], ["status", "--json"]):
+        return None
+    if "--json" in words:
+        console.output = "json"
+    return console
+
+
+def plain_agent(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
+    """The same of `[--socket PATH | --config FILE] agent`."""
+    console, words = _after_options(arguments, environment)
+    return console if words == ["agent"] else None
+
+
+def _after_options(arguments: Sequence[str], environment: Mapping[str, str]) -> tuple[Console, list[str]]:
+    """The console, and the words of the command; none if a shell asks for completions."""
+    console = Console()
+    console.socket = environment.get("PATHMESH_SOCKET") or None
+    console.config = environment.get("PATHMESH_CONFIG") or None
+    words = list(arguments)
+    if len(words) > 2 and words[0] in ("--socket", "--config"):
+        option, value, *words = words
+        setattr(console, option.removeprefix("--"), value)
+    return console, [] if "_PATHMESH_COMPLETE" in environment else words
+
+
+def run_status(console: Console) -> int:
+    """Show the status; returns the exit status."""
+    from agent.cli.screens.status import show_status
+
+    return run_command(console, lambda: show_status(console))
+
+
+def run_agent(console: Console) -> int:
+    """Run the agent until it is stopped; returns the exit status."""
+    return run_command(console, lambda: serve(console))
+
+
+def serve(console: Console) -> int:
+    """Load the agent and run it. PathmeshError for what keeps it from starting, or ends it."""
+    from agent.cli.lazy_imports import defer_unused
+
+    settings = console.settings()
+    defer_unused()
+    from agent.main import run
+
+    return run(settings)

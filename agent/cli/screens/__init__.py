@@ -1,0 +1,1 @@
+"""The text screens of `status`, `matrix` and `lun show`."""

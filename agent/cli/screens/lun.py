@@ -1,0 +1,123 @@
+"""What `pathmesh lun show` prints: the options of one LUN, and its health on every node."""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+from agent.cli.console import Console
+from agent.cli.output import Cell, Painted, age_text, aligned, one_line, size_text, text_of
+from agent.cli.screens.sort_order import cell_rank
+from agent.cli.screens.status import paths_text, state_text
+from store.codes.table import told, worst_first
+
+
+def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, health: Mapping[str, Any] | None) -> None:
+    """Print a LUN in the form that was chosen. Without a `section` it is not allow-listed, without `health` its state is unknown."""
+    if console.output == "json":
+        console.json({**(section or {"wwid": wwid, "options": None}), "health": health})
+        return
+    options = (section or {}).get("options") or {}
+    rows = sorted(options.items())
+    if console.output == "tsv":
+        console.table(("kind", "node", "name", "value"), list(_records(options, health or {})))
+        return
+    configured = "allow-listed" if section is not None else "not allow-listed"
+    state = str((health or {}).get("state", "unknown"))
+    console.lines([f"{console.paint(wwid, 'bold')}  {console.paint(state, state)}, {configured}"])
+    if health is not None:
+        console.lines(_facts(health))
+    if rows:
+        console.lines(["", *aligned(("OPTION", "VALUE"), rows, color=console.colors)])
+    if health is not None and health.get("nodes"):
+        findings = health.get("findings") or ()
+        known = {str(found.get("code")) for found in findings}
+        console.lines(["", *_cells(console, health["nodes"]), *_flags(health["nodes"], known), *_findings(console, findings)])
+
+
+def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
+    """One row for each option, each fact about the LUN, and each fact about it on a node."""
+    for name, value in sorted(options.items()):
+        yield "option", "", name, value
+    if not health:
+        return
+    facts = ("state", "vendor", "product", "size_bytes", "device", "expected_nodes", "expected_source")
+    for name in facts:
+        yield "lun", "", name, text_of(health.get(name))
+    for consumer in health.get("consumers") or ():
+        yield "lun", "", "used_by", str(consumer.get("storage"))
+    for node, cell in sorted((health.get("nodes") or {}).items()):
+        paths = cell.get("paths") or {}
+        yield "node", node, "state", text_of(cell.get("state"))
+        yield "node", node, "redundancy", text_of(cell.get("redundancy"))
+        for name in ("usable", "expected"):
+            yield "node", node, f"{name}_paths", text_of(paths.get(name))
+        for name in ("queueing", "age_seconds", "reasons"):
+            yield "node", node, name, text_of(cell.get(name))
+        for flag in cell.get("flags") or ():
+            yield "node", node, "flag", str(flag)
+        for path in cell.get("missing_paths") or ():
+            yield "node", node, "missing_path", str(path)
+        for path in cell.get("failed_paths") or ():
+            yield "node", node, "failed_path", str(path)
+        for path in cell.get("flapping_paths") or ():
+            yield "node", node, "flapping_path", str(path)
+
+
+def _facts(health: Mapping[str, Any]) -> list[str]:
+    array = " ".join(str(health[name]).strip() for name in ("vendor", "product") if health.get(name))
+    used = ", ".join(f"{c.get('storage')} ({c.get('type')})" for c in health.get("consumers") or ())
+    rows: list[list[Cell]] = [
+        ["array", array or "-"],
+        ["size", size_text(health.get("size_bytes"))],
+        ["device", text_of(health.get("device"))],
+        ["expected on", f"{text_of(health.get('expected_nodes'))} ({text_of(health.get('expected_source'))})"],
+        ["used by", used or "-"],
+    ]
+    if health.get("since"):
+        rows.append([f"{health.get('state')} since", f"{'before ' if health.get('since_before') else ''}{health['since']}"])
+    return aligned(("", ""), rows, color=False, indent="  ")
+
+
+def _reasons(cell: Mapping[str, Any]) -> list[str]:
+    lost = [f"lost {path}" for path in cell.get("missing_paths") or ()]
+    failed = [f"failed {path}" for path in cell.get("failed_paths") or ()]
+    return [*(cell.get("reasons") or ()), *lost, *failed, *(f"flapping {path}" for path in cell.get("flapping_paths") or ())]
+
+
+def _findings(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:
+    """What somebody should do about it."""
+    lines = []
+    for found in findings:
+        level = str(found.get("severity") or "error")
+        lines.append(f"{console.paint(level, level)}: {one_line(str(found.get('code')))}: {one_line(str(found.get('message')))}")
+        if found.get("hint"):
+            lines.append(f"  hint: {one_line(str(found['hint']))}")
+    return ["", *lines] if lines else []
+
+
+def _flags(cells: Mapping[str, Any], known: Collection[str]) -> list[str]:
+    """What is worth knowing although it works, and where; not what is `known` from the findings."""
+    found: dict[str, list[str]] = {}
+    for name, cell in sorted(cells.items()):
+        for flag in cell.get("flags") or ():
+            if flag not in known:
+                found.setdefault(str(flag), []).append(name)
+    lines = [one_line(f"! on {', '.join(found[flag])}: {told(flag)}") for flag in sorted(found, key=worst_first)]
+    return ["", *lines] if lines else []
+
+
+def _cells(console: Console, cells: Mapping[str, Any]) -> list[str]:
+    rows: list[list[Cell]] = []
+    for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
+        state, redundancy = str(cell.get("state", "unknown")), text_of(cell.get("redundancy"))
+        rows.append(
+            [
+                name,
+                Painted(state_text(cell), state),
+                Painted(redundancy, redundancy),
+                paths_text(cell) or "-",
+                text_of(cell.get("queueing")),
+                age_text(cell.get("age_seconds")),
+                ", ".join(_reasons(cell)) or "-",
+            ]
+        )
+    return aligned(("NODE", "STATE", "REDUNDANCY", "PATHS", "QUEUEING", "AGE", "REASONS"), rows, color=console.colors)

@@ -1,0 +1,175 @@
+"""What `pathmesh matrix` prints: as many nodes as the screen has room for, the worst first."""
+
+import re
+import textwrap
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from itertools import accumulate
+from typing import Any
+
+from agent.cli.console import Console
+from agent.cli.output import CELL_SEVERITY, MISSING, Cell, Painted, aligned, more_nodes, one_line, printable, severity
+from agent.cli.screens.sort_order import cell_rank, lun_rank, on_last_path
+from agent.cli.screens.status import paths_text
+from agent.diagnosis.rank import LAST_PATH
+from store.codes.maps import LUN_SHRUNK, MERGED_LUNS, SIZES_DIFFER
+from store.codes.table import told, worst_first
+
+Row = Mapping[str, Any]
+
+NOTHING = "no such resource"
+NAME_WIDTH = 33
+"""That of a usual WWID. A longer name is not cut, for commands take it: it gets a line of its own."""
+_GAP = 2
+_OF_THE_DISK = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
+_SHORT = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
+_SIGNS = {"*": f"*={LAST_PATH}", "(": "(...)=known last"}
+_WELL = ("unexpected", "healthy", "absent")
+_TITLES = {"multipath.map": "", "nvme.subsystem": "", "multipath.apply": "apply "}
+
+
+def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], room: int | None = None) -> list[str]:
+    """The lines of the matrix. To fit into `room` lines it leaves out the notes, then the last rows."""
+    if not rows:
+        return [NOTHING]
+    rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural(_name(row, aliases))))
+    width = console.size.columns
+    (header, *body), foot = (_whole(console, rows, aliases), []) if console.verbose else _fitted(console, rows, aliases, width)
+    foot, notes = _wrapped(foot, width), _wrapped(_notes(rows, aliases), width)
+    if room is not None:
+        left, needed = room - 1 - len(foot), list(accumulate(map(len, body)))
+        notes = notes if needed[-1] + len(notes) <= left else []
+        if needed[-1] > left:
+            shown = sum(lines < left for lines in needed)
+            body[shown:] = [[f"and {len(body) - shown} more rows"]]
+    return [*header, *(line for lines in body for line in lines), *foot, *notes]
+
+
+def _whole(console: Console, rows: Sequence[Row], aliases: Mapping[str, str]) -> list[list[str]]:
+    nodes = list(_troubles(rows))
+    table: list[list[Cell]] = [
+        [str(row.get("kind")), row["id"], aliases.get(row["id"], MISSING), _state(row), *(_cell(row["nodes"].get(n)) for n in nodes)]
+        for row in rows
+    ]
+    return [[line] for line in aligned(("KIND", "RESOURCE", "ALIAS", "STATE", *map(printable, nodes)), table, color=console.colors)]
+
+
+def _fitted(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
+    """The lines of the header and of each row, and what is to be said below them. One node is shown whatever the width."""
+    names = [printable(_name(row, aliases)) for row in rows]
+    longest = min(NAME_WIDTH, width // 2)
+    header = ["RESOURCE", "STATE"]
+    columns = [[Painted(name if len(name) <= longest else "", "") for name in names], [_state(row) for row in rows]]
+    left = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
+    troubles, most = _troubles(rows), max(left, 8)
+    for number, node in enumerate(troubles):
+        title, column = printable(node), [_short_cell(row["nodes"].get(node)) for row in rows]
+        title = title if len(title) <= most else f"{title[: most - 6]}..{title[-4:]}"
+        if number and _width(title, column) > left:
+            break
+        left -= _width(title, column) + _GAP
+        header.append(title)
+        columns.append(column)
+    first, *lines = aligned(header, list(zip(*columns, strict=True)), color=console.colors)
+    body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
+    hidden = list(troubles.values())[len(columns) - 2 :]
+    foot = [f"{more_nodes(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
+    states = {row["nodes"].get(node, {}).get("state") for node in list(troubles)[: len(columns) - 2] for row in rows}
+    legend = [f"{word}={state}" for state, word in _SHORT.items() if state in states]
+    legend += [words for sign, words in _SIGNS.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
+    if legend:
+        foot.append(", ".join(legend))
+    return [[first], *body], foot
+
+
+def _troubles(rows: Sequence[Row]) -> dict[str, bool]:
+    """The nodes, and whether each has trouble. First is who has the fewest paths, then most of the worst state, then most marks."""
+    marked = len(CELL_SEVERITY)
+    found: dict[str, Counter[int]] = {node: Counter() for node in {node for row in rows for node in row["nodes"]}}
+    fewest = dict.fromkeys(found, float("inf"))
+    for row in rows:
+        for node, cell in row["nodes"].items():
+            if cell.get("state") not in _WELL or on_last_path(cell):
+                fewest[node] = min(fewest[node], cell_rank(cell)[0])
+                found[node][severity(cell.get("state"), CELL_SEVERITY)] += 1
+            elif _marks(cell):
+                found[node][marked] += 1
+    order = sorted(found, key=lambda node: (fewest[node], [-found[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
+    return {node: bool(found[node].keys() - {marked}) for node in order}
+
+
+def _natural(name: str) -> str:
+    """The key by which n2 comes before n10."""
+    return re.sub(r"\d+$", lambda number: number[0].zfill(8), name)
+
+
+def _name(row: Row, aliases: Mapping[str, str]) -> str:
+    kind, name = str(row.get("kind")), str(row["id"])
+    title = _TITLES.get(kind, f"{kind} ")
+    return title + name if title else aliases.get(name, name)
+
+
+def _state(row: Row) -> Painted:
+    state = str(row.get("state", "unknown"))
+    return Painted(state, state)
+
+
+def _width(title: str, column: Sequence[Painted]) -> int:
+    return max(len(title), *(len(printable(cell.text)) for cell in column))
+
+
+def _wrapped(lines: Sequence[str], width: int) -> list[str]:
+    return [
+        part for line in lines for part in textwrap.wrap(line, max(width, 20), subsequent_indent="    ", break_on_hyphens=False) or [""]
+    ]
+
+
+def _short_cell(cell: Mapping[str, Any] | None) -> Painted:
+    """Paths alone are a healthy cell: every other has a word, for colours may be off."""
+    state = str((cell or {}).get("state", "absent"))
+    if cell is None or state == "absent":
+        return Painted("-", "dim")
+    words = (paths_text(cell) or "ok") if state == "healthy" else f"{_SHORT.get(state, state)} {paths_text(cell)}".rstrip()
+    if on_last_path(cell):
+        words += "*"
+    elif isinstance(cell.get("last"), Mapping):
+        was = str(cell["last"].get("state"))
+        words += f"({'ok' if was == 'healthy' else _SHORT.get(was, was)})"
+    return Painted(words + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
+
+
+def _cell(cell: Mapping[str, Any] | None) -> Cell:
+    state = str((cell or {}).get("state", "absent"))
+    if cell is None or state == "absent":
+        return Painted("-", "dim")
+    words = [state, paths_text(cell)]
+    if on_last_path(cell) or (words[1] and cell.get("redundancy") == "single"):
+        words.append("single")
+    if _marks(cell):
+        words.append("!")
+    if isinstance(cell.get("last"), Mapping):
+        words.append(f"(was {cell['last'].get('state')})")
+    return Painted(" ".join(word for word in words if word), state)
+
+
+def _flags(cell: Mapping[str, Any]) -> list[str]:
+    return [str(flag) for flag in cell.get("flags") or ()]
+
+
+def _marks(cell: Mapping[str, Any]) -> list[str]:
+    """What a `!` stands for: the flags, and why a cell is not well although its paths are."""
+    return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _OF_THE_DISK), *_flags(cell)]))
+
+
+def _notes(rows: Sequence[Row], aliases: Mapping[str, str]) -> list[str]:
+    """What each flag means, with what carries it and where."""
+    found: dict[str, dict[str, list[str]]] = {}
+    for row in rows:
+        for node, cell in sorted(row["nodes"].items(), key=lambda item: _natural(item[0])):
+            for flag in _marks(cell):
+                found.setdefault(flag, {}).setdefault(_name(row, aliases), []).append(node)
+    lines = []
+    for flag in sorted(found, key=worst_first):
+        lines += ["", one_line(f"! {told(flag)}")]
+        lines += ["  " + one_line(f"{name} on {', '.join(nodes)}") for name, nodes in sorted(found[flag].items())]
+    return lines

@@ -1,0 +1,159 @@
+"""Native NVMe subsystems and their namespaces in the output of `status`, `lun ls` and `lun show`."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from agent.cli.console import Console
+from agent.cli.output import LUN_SEVERITY, MISSING, Cell, Painted, age_text, aligned, counts_text, one_line, severity, size_text, text_of
+from agent.cli.screens.sort_order import cell_rank, lun_rank
+from store.errors import listed
+
+SUBSYSTEMS_SHOWN = 8
+NAMESPACES_SHOWN = 8
+"""How many subsystems, and namespaces of each, fit the status screen. With --verbose it shows all."""
+
+Subsystem = Mapping[str, Any]
+
+
+def status_lines(console: Console, subsystems: Sequence[Subsystem]) -> Iterator[str]:
+    """Yield the NVMe section of the status screen, worst first. A cluster without subsystems has no such section."""
+    if not subsystems:
+        return
+    yield ""
+    yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {counts_text(Counter(each['state'] for each in subsystems), LUN_SEVERITY)}"
+    shown = _worst_first(subsystems)[: None if console.verbose else SUBSYSTEMS_SHOWN]
+    rows: list[list[Cell]] = [[_painted(each), each["nqn"], text_of(each["product"])] for each in shown]
+    for line, subsystem in zip(aligned(("",) * 3, rows, color=console.colors, indent="  "), shown, strict=True):
+        yield line
+        for name, cell in _cells(subsystem):
+            if cell["state"] != "healthy":
+                details = one_line(f"{_live_controllers(cell)} controllers live ({', '.join(cell['reasons'])})")
+                yield f"      {one_line(name)}: {console.paint(cell['state'], cell['state'])}, {details}"
+        namespaces = sorted(subsystem["namespaces"], key=lambda each: severity(each["state"], LUN_SEVERITY))
+        first = namespaces[: None if console.verbose else NAMESPACES_SHOWN]
+        rows = [[_painted(each), f"namespace {each['nsid']}", each["wwid"], size_text(each["size_bytes"]), _where(each)] for each in first]
+        yield from aligned(("",) * 5, rows, color=console.colors, indent="    ")
+        if len(namespaces) > len(first):
+            yield f"    and {len(namespaces) - len(first)} more: pathmesh status -v"
+    if len(subsystems) > len(shown):
+        yield f"  and {len(subsystems) - len(shown)} more: pathmesh status -v"
+
+
+def status_records(subsystems: Sequence[Subsystem]) -> Iterator[tuple[str, str, str, str]]:
+    """Yield the TSV records of the status: kind, name, state, and the nodes on which it is not healthy."""
+    for subsystem in subsystems:
+        yield "subsystem", subsystem["nqn"], subsystem["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(subsystem))
+        for each in subsystem["namespaces"]:
+            yield "namespace", each["wwid"], each["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(each))
+
+
+def list_lines(console: Console, subsystems: Sequence[Subsystem]) -> list[str]:
+    """Return the table that `lun ls` prints below the LUNs: each subsystem, followed by its namespaces."""
+    rows: list[list[Cell]] = []
+    for subsystem in _worst_first(subsystems):
+        nodes = text_of(sorted(subsystem["nodes"]))
+        rows.append([subsystem["nqn"], MISSING, _painted(subsystem), MISSING, text_of(subsystem["product"]), nodes])
+        for each in subsystem["namespaces"]:
+            nodes = text_of(sorted(each["nodes"]))
+            rows.append([f"  {each['wwid']}", str(each["nsid"]), _painted(each), size_text(each["size_bytes"]), MISSING, nodes])
+    return aligned(("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES"), rows, color=console.colors) if rows else []
+
+
+def show_subsystem(console: Console, subsystem: Subsystem) -> None:
+    """Print one subsystem for `lun show`, with its controllers and namespaces on every node."""
+    if console.output == "json":
+        console.json({"wwid": subsystem["wwid"], "options": None, "health": subsystem})
+    elif console.output == "tsv":
+        console.table(("kind", "node", "name", "value"), list(_show_records(subsystem)))
+    else:
+        console.lines(_show_lines(console, subsystem))
+
+
+def _show_lines(console: Console, subsystem: Subsystem) -> Iterator[str]:
+    state = subsystem["state"]
+    yield f"{console.paint(one_line(subsystem['nqn']), 'bold')}  {console.paint(state, state)}, native NVMe subsystem"
+    facts = [["array", text_of(subsystem["product"])], ["serial", text_of(subsystem["serial"])]]
+    if subsystem.get("since"):
+        facts.append([f"{state} since", f"{'before ' if subsystem.get('since_before') else ''}{subsystem['since']}"])
+    yield from aligned(("", ""), facts, color=False, indent="  ")
+    cells = _cells(subsystem)
+    nodes: list[list[Cell]] = [
+        [name, _painted(cell), _live_controllers(cell), age_text(cell["age_seconds"]), ", ".join(cell["reasons"]) or MISSING]
+        for name, cell in cells
+    ]
+    controllers: list[list[Cell]] = [[name, *controller] for name, cell in cells for controller in _controllers(cell)]
+    namespaces: list[list[Cell]] = [
+        [str(each["nsid"]), each["wwid"], size_text(each["size_bytes"]), name, _painted(cell), _path_states(cell)]
+        for each in subsystem["namespaces"]
+        for name, cell in each["nodes"].items()
+    ]
+    for header, rows in (
+        (("NODE", "STATE", "LIVE", "AGE", "REASONS"), nodes),
+        (("NODE", "CONTROLLER", "STATE"), controllers),
+        (("NSID", "NAMESPACE", "SIZE", "NODE", "STATE", "PATHS"), namespaces),
+    ):
+        if rows:
+            yield from ("", *aligned(header, rows, color=console.colors))
+    for name, cell in cells:
+        total = cell["namespace_count"] + cell["lost_namespace_count"]
+        if (omitted := total - sum(name in each["nodes"] for each in subsystem["namespaces"])) > 0:
+            yield one_line(f"{name} checks {omitted} more namespaces, which are not listed.")
+    if subsystem["findings"]:
+        yield ""
+    for finding in subsystem["findings"]:
+        yield f"{console.paint(finding['severity'], finding['severity'])}: {one_line(finding['code'])}: {one_line(finding['message'])}"
+        if finding.get("hint"):
+            yield f"  hint: {one_line(finding['hint'])}"
+
+
+def _show_records(subsystem: Subsystem) -> Iterator[tuple[str, str, str, str]]:
+    for member in ("nqn", "state", "product", "serial"):
+        yield "subsystem", "", member, text_of(subsystem[member])
+    for name, cell in sorted(subsystem["nodes"].items()):
+        for member in ("state", "redundancy", "queueing", "age_seconds", "reasons"):
+            yield "node", name, member, text_of(cell[member])
+        for identity, state in _controllers(cell):
+            yield "controller", name, identity, state
+    for each in subsystem["namespaces"]:
+        for name, cell in each["nodes"].items():
+            yield "namespace", name, each["wwid"], cell["state"]
+
+
+def _worst_first(subsystems: Sequence[Subsystem]) -> list[Subsystem]:
+    return sorted(subsystems, key=lambda each: (lun_rank(each), each["nqn"]))
+
+
+def _cells(subsystem: Subsystem) -> list[tuple[str, Mapping[str, Any]]]:
+    return sorted(subsystem["nodes"].items(), key=lambda item: (cell_rank(item[1]), item[0]))
+
+
+def _painted(entry: Mapping[str, Any]) -> Painted:
+    return Painted(entry["state"], entry["state"])
+
+
+def _controllers(cell: Mapping[str, Any]) -> list[tuple[str, str]]:
+    controllers = [(each["id"], each["state"]) for each in cell["controllers"]] + [(each, "missing") for each in cell["missing_paths"]]
+    return [(identity, f"unknown (was {state})" if cell["state"] == "unknown" else state) for identity, state in controllers]
+
+
+def _live_controllers(cell: Mapping[str, Any]) -> str:
+    live = "?" if cell["state"] == "unknown" else sum(each["state"] == "live" for each in cell["controllers"])
+    return f"{live}/{len(_controllers(cell))}"
+
+
+def _path_states(cell: Mapping[str, Any]) -> str:
+    """Count a namespace's paths by state. A path of a subsystem without ANA has the state `none`, and is shown as `live`."""
+    counts = Counter("live" if state == "none" else state for state in cell["paths"].values() if cell["state"] != "unknown")
+    return ", ".join(f"{count} {state}" for state, count in sorted(counts.items())) or MISSING
+
+
+def _unhealthy(entry: Mapping[str, Any]) -> list[tuple[str, str]]:
+    return sorted((name, cell["state"]) for name, cell in entry["nodes"].items() if cell["state"] != "healthy")
+
+
+def _where(namespace: Mapping[str, Any]) -> str:
+    nodes: dict[str, list[str]] = {}
+    for name, state in _unhealthy(namespace):
+        nodes.setdefault(state, []).append(name)
+    return "; ".join(f"{state} on {listed(names, 3)}" for state, names in nodes.items())

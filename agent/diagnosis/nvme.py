@@ -1,0 +1,129 @@
+"""Judges a native NVMe subsystem: every node that tells of it should have it. Pure."""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+
+from agent.diagnosis.cells import cell_findings
+from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
+from apply.health.classify import PathClass
+from store.codes.entry import Code
+from store.codes.finding import About, Finding
+from store.codes.maps import ALL_PATHS_FAILED, ANA_INACCESSIBLE, CONTROLLER_LOST, FLAPPING, IO_HANGS, NAMESPACE_LOST, NO_PATHS
+from store.codes.table import advice
+from store.health.matrix import CellState, Expectation, Judged, ShownCell, roll_up
+
+_LOST = frozenset({PathClass.FAILED, PathClass.SUSPECT})
+_NAMED = 4
+_RECONNECT = "Check the network and the array's ports, then run `nvme connect-all`"
+_CHECK_ARRAY = "Check on the array that the namespace is online and attached to all controllers of this host"
+_WAITING = ". The I/O continues when a path returns, and fails if `fast_io_fail_tmo` or `ctrl_loss_tmo` expires first"
+
+_Text = tuple[str, str]
+"""A message and its hint."""
+
+
+def judge_subsystem(nqn: str, shown: Mapping[str, ShownCell], _expectation: Expectation, excluded: Collection[str]) -> Judged:
+    """The subsystem as it is to be shown. Nobody configures one, so what is expected of it is what its nodes had."""
+    expectation = Expectation(frozenset(shown), wanted=True)
+    details = {node: cell.cell.read(SubsystemDetail) for node, cell in shown.items() if cell.cell is not None}
+    found = cell_findings(About.SUBSYSTEM, nqn, shown, expectation, excluded, {node: each.flags for node, each in details.items()})
+    findings = tuple(each for finding in found.values() for each in _specific(finding, details))
+    counted = {node: cell.state for node, cell in shown.items() if node not in excluded}
+    return Judged(shown, findings, roll_up(counted, expectation))
+
+
+def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
+    """Return the WWIDs of the namespaces that have this problem. The set is empty for a problem of the controllers."""
+    if code == NAMESPACE_LOST:
+        return frozenset(each.wwid for each in detail.lost_namespaces or ())
+    if code == ANA_INACCESSIBLE:
+        return frozenset(each.wwid for each in _inaccessible_namespaces(detail))
+    if code == ALL_PATHS_FAILED:
+        return frozenset(each.wwid for each in detail.namespaces or () if each.state == CellState.FAILED)
+    return frozenset()
+
+
+def _specific(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Iterator[Finding]:
+    """Add the names of controllers and namespaces to a finding. Nodes share a finding only if the same text is true for each of them."""
+    describe = _DESCRIPTIONS.get(finding.code)
+    if describe is None:
+        yield finding
+        return
+    groups: dict[_Text, list[str]] = {}
+    for node in finding.nodes:
+        groups.setdefault(describe(details.get(node, SubsystemDetail()), finding.message), []).append(node)
+    for (message, hint), nodes in groups.items():
+        yield finding._replace(message=message, hint=hint, nodes=tuple(nodes))
+
+
+def _lost_controllers(detail: SubsystemDetail, words: str) -> _Text:
+    names = sorted({*detail.missing_paths, *(each.id for each in detail.path_list if each.cls in _LOST)})
+    return _with_names(words, names), _controller_hint(detail)
+
+
+def _controller_hint(detail: SubsystemDetail) -> str:
+    """Recommend `lun accept` only where it helps: it gives up controllers that are gone, and is refused if all remaining ones fail."""
+    acceptable = detail.missing_paths and (detail.paths["usable"] or not detail.path_list)
+    return advice(CONTROLLER_LOST) if acceptable else _RECONNECT
+
+
+def _lost_namespaces(detail: SubsystemDetail, words: str) -> _Text:
+    names = [f"{each.nsid} ({each.wwid})" for each in detail.lost_namespaces or ()]
+    hint = advice(NAMESPACE_LOST) if detail.paths["usable"] else advice(CONTROLLER_LOST) if not detail.path_list else _RECONNECT
+    return _with_names(words, names, detail.lost_namespace_count or 0), hint
+
+
+def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
+    live = {each.id for each in detail.path_list if each.state == "live"}
+
+    def affected(namespace: ListedNamespace) -> bool:
+        states = {state for controller, state in namespace.paths.items() if controller in live}
+        return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
+
+    return [each for each in detail.namespaces or () if affected(each)]
+
+
+def _inaccessible(detail: SubsystemDetail, words: str) -> _Text:
+    namespaces = _inaccessible_namespaces(detail)
+    detached = any(each.missing_paths for each in namespaces)
+    accept = ". If it was detached on purpose, run `pathmesh lun accept LUN --node NODE`" if detached else ""
+    return _with_names(words, [f"{each.nsid} ({each.wwid})" for each in namespaces]), _CHECK_ARRAY + accept
+
+
+def _no_path(detail: SubsystemDetail, words: str) -> _Text:
+    if not detail.paths["usable"]:
+        return words, _controller_hint(detail)
+    return _with_names("a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
+
+
+def _waiting_io(detail: SubsystemDetail, _words: str) -> _Text:
+    if not detail.paths["usable"]:
+        return "I/O waits because no controller is live", _RECONNECT + _WAITING
+    return _with_names("I/O waits for a path to a namespace", _failed_namespaces(detail)), _remedy(detail)
+
+
+def _flapping(detail: SubsystemDetail, words: str) -> _Text:
+    return _with_names(words, detail.flapping_paths or ()), advice(FLAPPING)
+
+
+def _remedy(detail: SubsystemDetail) -> str:
+    return _RECONNECT if detail.missing_paths or detail.paths["failed"] else _CHECK_ARRAY
+
+
+def _failed_namespaces(detail: SubsystemDetail) -> list[str]:
+    return [f"{each.nsid} ({each.wwid})" for each in detail.namespaces or () if each.state == CellState.FAILED]
+
+
+def _with_names(words: str, names: Sequence[str], total: int = 0) -> str:
+    more = max(total, len(names)) - _NAMED
+    return f"{words}: {', '.join(names[:_NAMED])}{f' and {more} more' if more > 0 else ''}" if names else words
+
+
+_DESCRIPTIONS: Mapping[Code, Callable[[SubsystemDetail, str], _Text]] = {
+    CONTROLLER_LOST: _lost_controllers,
+    NAMESPACE_LOST: _lost_namespaces,
+    ANA_INACCESSIBLE: _inaccessible,
+    ALL_PATHS_FAILED: _no_path,
+    NO_PATHS: _no_path,
+    IO_HANGS: _waiting_io,
+    FLAPPING: _flapping,
+}

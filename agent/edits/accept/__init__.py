@@ -1,0 +1,1 @@
+"""Edits with which an admin accepts a changed set of paths, a disk or a size."""

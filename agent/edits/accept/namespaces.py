@@ -1,0 +1,67 @@
+"""Accepting that NVMe namespaces, or single paths to them, are gone."""
+
+import time
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from agent.edits.writer import Writer
+from agent.view.cluster_view import Picture
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.nvme.namespaces import ACCEPTANCE_PREFIX, path_entry
+from store.errors import UsageError
+from store.health.cells import NVME_SUBSYSTEM
+from store.health.matrix import Reporter
+from store.replica.clocks import Dot
+
+
+class NamespaceLosses(NamedTuple):
+    """The lost namespaces (by WWID) and lost namespace paths of one node. `unlisted` counts lost namespaces that its cell omits."""
+
+    entries: list[str]
+    unlisted: int
+
+
+def namespace_losses(picture: Picture, nqn: str, nodes: Sequence[str] | None, only: str = "") -> dict[str, NamespaceLosses]:
+    """Return the losses of these nodes, or of all reachable nodes. With `only`, return just those of the namespace with that WWID.
+
+    Raises UsageError if a node in `nodes` does not report the subsystem or is unreachable.
+    """
+    row, reporters = picture.rows(NVME_SUBSYSTEM)[nqn], picture.reporters()
+    losses = {}
+    for name in sorted(row.nodes) if nodes is None else nodes:
+        if name not in row.nodes:
+            raise UsageError(f"{name} does not report the NVMe subsystem {nqn}", code="not-found")
+        cell = picture.cell(name, NVME_SUBSYSTEM, nqn)
+        if cell is None or reporters.get(name) is not Reporter.FRESH:
+            if nodes is not None:
+                raise UsageError(f"{name}: the state of {nqn} is unknown now, so nothing can be accepted there", code="cell-unknown")
+            continue
+        detail = cell.read(SubsystemDetail)
+        lost = [each.wwid for each in detail.lost_namespaces or ()]
+        paths = [path_entry(each.wwid, controller) for each in detail.namespaces or () for controller in each.missing_paths or ()]
+        entries = [entry for entry in (*lost, *paths) if not only or entry.partition(" ")[0] == only]
+        if entries:
+            losses[name] = NamespaceLosses(entries, 0 if only else max(0, (detail.lost_namespace_count or 0) - len(lost)))
+    return losses
+
+
+async def accept_namespaces(
+    writer: Writer,
+    nqn: str,
+    losses: Mapping[str, NamespaceLosses],
+    *,
+    by: str,
+    reason: str,
+    expires_seconds: int | None,
+    dry_run: bool,
+) -> Dot | None:
+    """Write the edit that makes each node stop expecting its `losses`. Return None for a dry run, or if there are no losses."""
+    if not losses:
+        return None
+    now = round(time.time())
+    term = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
+    changes = {
+        f"ack/{name}/{ACCEPTANCE_PREFIX}{nqn}": {"paths": "\n".join(lost.entries), "reason": reason, "by": by, **term}
+        for name, lost in losses.items()
+    }
+    return await writer.record(changes, reason=reason or f"accepted the lost namespaces of {nqn}", dry_run=dry_run)

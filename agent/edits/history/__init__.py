@@ -1,0 +1,1 @@
+"""The history of configuration edits, their reversal and their rollout."""

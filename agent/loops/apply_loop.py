@@ -1,0 +1,325 @@
+"""The loop that makes this host what the converged configuration says."""
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+import msgspec
+import structlog
+from msgspec import UNSET
+
+from agent.loops.debounce import QUIET_SECONDS, woken
+from agent.loops.last_applied import SectionsInEffect
+from agent.loops.removal_gate import Knowledge
+from agent.loops.shared_state import HostState
+from agent.statedir.applied_clock import AppliedClock
+from agent.view.cluster_view import Picture
+from agent.view.config_view import ConfigView
+from apply.cells.apply_outcome import ApplyError, ApplyOutcome, ApplyState, awaiting, carry_on, told_clock, told_outcome
+from apply.config.model import build
+from apply.files.render import render
+from apply.multipathd.client import MultipathdError
+from apply.multipathd.facts import Version
+from apply.reconcile.attempt import Preview, told
+from apply.reconcile.backoff import Backoff
+from apply.reconcile.plan import Desired
+from apply.reconcile.reconciler import Reconciler
+from gossip.engine import Engine
+from gossip.events import Publish
+from store.codes.host import INTERNAL, MAP_AT_RISK, MAP_CHANGED, MAP_HARMED, PURGE_FAILED, STOPPING
+from store.codes.revocation import EDITS_FELL
+from store.document import OVERRIDES, WWID_PREFIX, is_config_key
+from store.errors import PathmeshError, UnavailableError
+from store.kv import Records
+from store.replica.auth.unconfirmed_revocations import CONFIRMED_KEY
+from store.replica.feature_level import LEVEL_KEY
+from store.section_config import apply_digest, config_digest, text_digest
+
+CHECK_SECONDS = 60.0
+"""How often a host that is in sync is read back, so that a change by hand is seen."""
+HELD_SECONDS = 10.0
+"""How often a host that may not be changed now looks whether it may."""
+AT_RISK_SECONDS = 5.0
+"""How often an apply that waits for the sizes of a map checks them again."""
+_HOST = "host"
+_PURGE = "purge"
+
+log = structlog.get_logger("host")
+
+
+class ApplyLoop:
+    """Applies when something moved, when the host may have been changed by hand, and again after a failure."""
+
+    def __init__(
+        self,
+        state: HostState,
+        reconciler: Reconciler,
+        records: Records,
+        applied_clock: AppliedClock,
+        picture: Picture,
+        engine: Engine,
+        knowledge: Knowledge,
+        *,
+        tools_version: Callable[[], Awaitable[Version | None]],
+        host_files: Callable[[], Collection[str]] = tuple,
+        retell: Callable[[ConfigView], None],
+    ) -> None:
+        """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for.
+
+        `host_files()` reads the multipath configuration files that Pathmesh does not manage. It is called in a worker thread.
+        """
+        self._retell = retell
+        self._state = state
+        self._reconciler = reconciler
+        self._records = records
+        self._in_effect = applied_clock
+        self._sections = SectionsInEffect(records)
+        self._picture = picture
+        self._engine = engine
+        self._knowledge = knowledge
+        self._tools_version = tools_version
+        self._host_files = host_files
+        self._backoff = Backoff()
+        self._applied: asyncio.Future[None] | None = None
+        self._force = False
+        self._may_harm = False
+        """Whether the next apply was requested with `--force`."""
+        self._purging = False
+        """Everything of ours is to go from this host, whatever the configuration says."""
+        self._applied_clock: Mapping[str, int] = {}
+        self._moved = True
+        """Whether the configuration moved since the clock that was last applied."""
+        self._behind = False
+
+    def news(self, change: Publish) -> None:
+        """Wake up when the configuration moved, or can be known no more."""
+        behind, self._behind = self._behind, self._engine.config_behind
+        if change.settled or any(is_config_key(key) or key in (OVERRIDES, LEVEL_KEY, CONFIRMED_KEY) for key in change.keys):
+            self._state.apply.set()
+            self._moved = True
+        elif behind is not self._behind:
+            self._state.apply.set()
+
+    def stopped(self) -> None:
+        """The loop has ended: nobody need wait for it any more."""
+        if self._applied is not None and not self._applied.done():
+            self._applied.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
+
+    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+        """Apply again immediately, regardless of the last outcome, and return the new outcome in the form of the apply cell.
+
+        With `may_harm`, this one apply does not wait for maps that it would damage.
+        """
+        while may_harm and self._applied is not None and not self._applied.done():
+            await asyncio.shield(self._applied)  # an apply that is already under way would not be forced
+        self._may_harm |= may_harm
+        if self._applied is None or self._applied.done():
+            self._applied = asyncio.get_running_loop().create_future()
+        self._force = True
+        self._state.apply.set()
+        await asyncio.shield(self._applied)
+        assert self._state.outcome is not None
+        return msgspec.structs.replace(told_outcome(self._state.outcome), applied_clock=UNSET).told()
+
+    async def purge(self) -> dict[str, Any]:
+        """Take everything of ours from this host, for good; returns the outcome, as the apply cell will tell it.
+
+        What is in use stays until it is free. UnavailableError `purge-failed` if the host refuses: then it is as it was.
+        """
+        await self._records.change(_HOST, {_PURGE: b"1"})
+        self._purging = True
+        outcome = await self.apply_now()
+        if outcome["state"] == ApplyState.FAILED.value:
+            await self.keep()
+            first = outcome["errors"][0]
+            raise UnavailableError(f"not everything could be removed: {first['message']}", code=PURGE_FAILED, hint=first["hint"])
+        return outcome
+
+    async def keep(self) -> None:
+        """Take a purge back: the host gets what the configuration says."""
+        await self._records.change(_HOST, {}, (_PURGE,))
+        self._purging = False
+        self._state.apply.set()
+
+    async def preview(self) -> Preview:
+        """What an apply would do to this host now, beyond its files."""
+        return await self._reconciler.preview(await self._desired(await self.wanted() or self._picture.config, told=False))
+
+    async def wanted(self) -> ConfigView | None:
+        """The configuration, but what this host has of sections that fell and are not confirmed. None if it is not known what it has."""
+        config, outcome = self._picture.config, self._state.outcome
+        keys = self._engine.replica.unconfirmed_keys
+        return await self._sections.kept(config, keys, outcome.applied if outcome else None) if keys and not self._purging else config
+
+    async def run(self) -> None:
+        """Apply until cancelled."""
+        await self._state.polled.wait()
+        await self._recover()
+        wait = 0.0
+        while True:
+            if await woken(self._state.apply, wait) and not self._force:
+                await self._debounce()
+            self._state.apply.clear()
+            await self._picture.ready()
+            wait = await self._apply_once()
+
+    async def _debounce(self) -> None:
+        """Let further edits come in; meanwhile everybody sees that there is something to do.
+
+        Nothing is said in the first moment: then the edit itself is still on its way to others, and it goes first.
+        """
+        whole = self._state.settings.debounce_ms / 1000
+        quiet = min(whole, QUIET_SECONDS)
+        await asyncio.sleep(quiet)
+        await self._picture.ready()
+        config = self._picture.config
+        if self._state.outcome is not None and self._state.outcome.desired != config.apply_digest:
+            self._state.outcome = awaiting(self._state.outcome, config.apply_digest, time.time())
+            self._retell(config)
+        await asyncio.sleep(whole - quiet)
+
+    async def _recover(self) -> None:
+        try:
+            self._purging = _PURGE in await self._records.load(_HOST)
+            self._state.outcome = await self._reconciler.recover()
+            self._applied_clock = told_clock(await self._in_effect.read())
+            if self._state.outcome is not None:
+                self._state.outcome = msgspec.structs.replace(self._state.outcome, applied_clock=self._applied_clock)
+        except PathmeshError as fault:
+            log.error("an interrupted apply could not be settled", code=fault.code, why=fault.message)
+
+    async def _apply_once(self) -> float:
+        """One reconcile; returns the seconds until the next one is due by itself."""
+        config = self._picture.config
+        force, self._force = self._force, False
+        may_harm, self._may_harm = self._may_harm, False
+        moved, self._moved = self._moved, False
+        waiting = self._applied if force else None
+        digest = config.apply_digest
+        self._backoff = self._backoff.wanted(digest)
+        held = None if self._purging else self._knowledge.held()
+        try:
+            wanted = await self.wanted()
+            if wanted is None:
+                held = held or ApplyError(EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is")
+            config = wanted or config
+            outcome = self._unchanged(digest, held) if held is not None else await self._converge(config, force=force, may_harm=may_harm)
+            if (
+                held is None
+                and not self._purging
+                and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE)
+            ):
+                await self._sections.note(config)
+            if outcome.state is ApplyState.IN_SYNC and held is None and not self._purging:
+                await self._in_effect.reached(config.clock, lambda: self._picture.config.clock)
+        except Exception as fault:  # the host is not in our hands; its last good state stays, and the next try comes
+            log.error("apply failed", why=str(fault), exc_info=not isinstance(fault, PathmeshError))
+            outcome = self._failed(digest, fault)
+        untouched = not force and not outcome.changed and self._picture.multipathd is self._reconciler.live
+        self._picture.multipathd = self._reconciler.live
+        if held is not None or self._purging or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+            self._moved |= moved
+        elif moved:  # else other edits alone moved the clock, which is no news of this host
+            self._applied_clock = told_clock(config.clock)
+        outcome = msgspec.structs.replace(outcome, applied_clock=self._applied_clock)
+        self._state.awaited = self._reconciler.awaited
+        self._tell(outcome, config if untouched else None)
+        if waiting is not None and not waiting.done():
+            waiting.set_result(None)
+        if held is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+            self._backoff = self._backoff.succeeded(digest)
+            return CHECK_SECONDS if held is None else HELD_SECONDS
+        if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
+            return AT_RISK_SECONDS
+        self._backoff = self._backoff.failed(digest)
+        waits = outcome.state is ApplyState.TEARDOWN  # nothing failed: something is in use, and may be no more at any time
+        return min(self._backoff.seconds, CHECK_SECONDS) if waits else self._backoff.seconds
+
+    async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
+        desired = await self._desired(config, told=force)
+        if may_harm:
+            log.warning("applying with --force: maps whose paths differ in size or whose LUN has shrunk may be damaged")
+            desired = replace(desired, may_harm=True)
+        return await self._reconciler.converge(desired, force=force)
+
+    def _unchanged(self, digest: str, why: ApplyError) -> ApplyOutcome:
+        """The outcome when nothing is applied."""
+        before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
+        notes = carry_on([why], before.notes, time.time(), counted=False)
+        if before.state is ApplyState.IN_SYNC and before.desired != digest:
+            before = awaiting(before, digest, time.time())
+        return msgspec.structs.replace(before, desired=digest, notes=notes, changed=False)
+
+    def _failed(self, digest: str, fault: Exception) -> ApplyOutcome:
+        error = told(fault) if isinstance(fault, PathmeshError) else ApplyError(INTERNAL, f"a fault of pathmesh: {type(fault).__name__}")
+        before = self._state.outcome or ApplyOutcome(ApplyState.FAILED, digest)
+        errors = carry_on([error], before.errors, time.time(), counted=True)
+        return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
+
+    def _tell(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
+        """`untouched` is the configuration, if the daemon said what it said before and was told nothing."""
+        before = self._state.outcome
+        self._state.outcome = outcome
+        if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
+            log.info("apply", state=outcome.state.value, errors=[e.code for e in outcome.errors], desired=outcome.desired[:12])
+        for note in outcome.notes:
+            if note.code in (MAP_CHANGED, MAP_HARMED) and (before is None or note not in before.notes):
+                log.warning("side effect of an apply", code=note.code, why=note.message)
+        alike = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
+        if untouched is self._picture.config and alike:
+            self._retell(untouched)
+        else:
+            self._state.poll.set()
+
+    async def _desired(self, config: ConfigView, *, told: bool) -> Desired:
+        if self._purging:
+            nothing = build({}, {})
+            digest = apply_digest(config_digest({}), text_digest(""))
+            rendered = render(nothing, digest=digest, tools_version=None)
+            return Desired(
+                digest,
+                rendered,
+                frozenset(),
+                may_remove=True,
+                empty=True,
+                needed=False,
+                rendering=lambda kept: render(nothing, digest=digest, tools_version=None, kept=kept),
+            )
+        model = config.model
+        version, fault = None, None
+        if not model.empty:
+            try:
+                version = await self._tools_version()
+            except MultipathdError as error:
+                fault = error.detached()
+        host_files = await asyncio.to_thread(self._host_files)
+        for_host = partial(render, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
+        return Desired(
+            digest=config.apply_digest,
+            rendered=await asyncio.to_thread(for_host),
+            allow_list=model.enabled,
+            may_remove=await self._knowledge.suffices(config, told=told),
+            kept=_kept(config),
+            empty=model.empty,
+            needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
+            fault=fault,
+            rendering=lambda kept: for_host(kept=kept),
+        )
+
+
+def _kept(config: ConfigView) -> dict[str, str]:
+    """WWIDs that stay in the allow-list even if they are not configured any more, and why."""
+    kept: dict[str, str] = {}
+    for storage in config.model.storages.values():
+        if storage.enabled:
+            used = set(storage.wwids or ()) | ({storage.base[1]} if storage.base else set())
+            if storage.base is None and (group := storage.options.get("vgname")):
+                used |= {wwid for wwid, groups in config.inferred.items() if group in groups}
+            kept.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
+    kept.update(
+        (key.removeprefix(WWID_PREFIX), "its configuration is in conflict") for key in config.conflicts if key.startswith(WWID_PREFIX)
+    )
+    return kept

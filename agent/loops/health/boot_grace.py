@@ -1,0 +1,92 @@
+"""What is only late after the host's boot is no alarm: paths, sessions and volume groups come up one after another."""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from agent.diagnosis.redundancy import WITH_PATHS
+from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import SubsystemDetail
+from apply.health.nvme.cells import ANA_LOST
+from store.codes.maps import (
+    ALL_PATHS_FAILED,
+    ANA_INACCESSIBLE,
+    BELOW_EXPECTED,
+    BELOW_MIN_PATHS,
+    CONTROLLER_LOST,
+    FEWER_THAN_PEERS,
+    HOST_STARTING,
+    IO_HANGS,
+    NAMESPACE_LOST,
+    NO_OPTIMIZED,
+    NO_PATHS,
+    PATH_LOST,
+    SINGLE_PATH,
+)
+from store.codes.storages import PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, SESSION_MISSING
+from store.health.cells import NVME_SUBSYSTEM, Cell
+from store.health.matrix import CellState
+
+_FEWER_PATHS = frozenset(
+    {
+        ALL_PATHS_FAILED,
+        BELOW_EXPECTED,
+        BELOW_MIN_PATHS,
+        CONTROLLER_LOST,
+        FEWER_THAN_PEERS,
+        NAMESPACE_LOST,
+        NO_OPTIMIZED,
+        NO_PATHS,
+        PATH_LOST,
+        SINGLE_PATH,
+    }
+)
+"""What is said of a map or subsystem that has not all its paths yet."""
+_NOT_THERE = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
+"""What is said of a storage whose sessions or LUNs have not all come up yet."""
+_NOT_WELL = frozenset({CellState.DEGRADED, CellState.FAILED})
+_KNOWN = _NOT_WELL | {CellState.HEALTHY, CellState.UNEXPECTED}
+
+
+class SlowBoot:
+    """Tells what is late from what is lost: what was there once since the agent's start is not late."""
+
+    def __init__(self) -> None:
+        self._there: dict[tuple[str, str], frozenset[str]] = {}
+        """What was there, with the paths that it had."""
+
+    def excuse(self, cells: Iterable[Cell], *, booting: bool) -> list[Cell]:
+        """The cells of a poll; while the host is `booting` those of what has not come up yet are pending."""
+        if not booting:
+            self._there.clear()
+            return list(cells)
+        return [self._excused(cell) for cell in cells]
+
+    def _excused(self, cell: Cell) -> Cell:
+        if self._late(cell):
+            return msgspec.structs.replace(cell, state=CellState.PENDING.value, reasons=(HOST_STARTING,))
+        return cell
+
+    def _late(self, cell: Cell) -> bool:
+        """Whether all that is wrong is that something has not come up yet."""
+        before = self._there.get(cell.key)
+        if cell.state == CellState.MISSING or not _NOT_THERE.isdisjoint(cell.reasons):
+            return before is None
+        if cell.state not in _KNOWN:
+            return False
+        if cell.kind not in WITH_PATHS:
+            self._there[cell.key] = frozenset()
+            return False
+        detail = cell.read(MapDetail)
+        present = frozenset(path.id for path in detail.path_list)
+        reasons = set(cell.reasons)
+        if cell.kind == NVME_SUBSYSTEM:
+            namespaces = cell.read(SubsystemDetail).namespaces or ()
+            present |= {f"{namespace.wwid} {path}" for namespace in namespaces for path in ("", *namespace.paths)}
+            if all(ANA_LOST.isdisjoint(namespace.paths.values()) for namespace in namespaces):
+                reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
+        seen = present | (before or frozenset())
+        if present or before is not None:
+            self._there[cell.key] = seen
+        fewer = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
+        return fewer and not detail.paths["failed"] and seen == present

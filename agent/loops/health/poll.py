@@ -1,0 +1,318 @@
+"""The loop that reports this host's health."""
+
+import asyncio
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from typing import Any
+
+import msgspec
+import structlog
+from msgspec import UNSET
+
+from agent import __version__
+from agent.loops.debounce import rested
+from agent.loops.health.baseline_recovery import RegainedPaths, RememberedPaths, offered
+from agent.loops.health.boot_grace import SlowBoot
+from agent.loops.health.duplicate_iqn import Initiators
+from agent.loops.health.peer_path_counts import PeerSizes
+from agent.loops.health.periodic_checks import HostChecks
+from agent.loops.health.uevents import KernelWatch
+from agent.loops.shared_state import HostState
+from agent.view.cluster_view import Picture
+from agent.view.config_view import ConfigView
+from agent.view.connectivity import Reach, Steady, look, reach_cell
+from apply.cells.apply_outcome import apply_cell
+from apply.cells.multipath_map import MapDetail, no_paths
+from apply.cells.node_facts import NodeFacts
+from apply.config.model import Model
+from apply.health.baseline import Acceptance
+from apply.health.collect import Context, HealthCollector, acceptance_of
+from apply.health.disk_acceptances import read_disk_acceptances
+from apply.health.maps.inputs import same_for_health
+from apply.health.nvme.sysfs import NvmeSysfs
+from apply.host.sysfs import Sysfs
+from apply.multipathd.client import MultipathdClient
+from apply.multipathd.facts import Version
+from apply.multipathd.reply_cache import Readings
+from gossip.engine import TICK_MS, Engine
+from gossip.events import Publish
+from gossip.runner import Runner, boottime_ms, until_mark
+from gossip.sync.health_push import PUSH_GAP_MS
+from store.codes.maps import NOT_COLLECTED
+from store.errors import PathmeshError
+from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NODE_FACTS, Cell, not_seen, renewed
+from store.kv import Records
+from store.replica import feature_level
+from store.replica.audit_user import person_of
+from store.replica.clocks import parse_dot
+
+BOOT_SECONDS = 120.0
+"""So soon after the host's boot nothing is learned, and nothing that was not there yet is missing: paths come up one by one. Without a
+learning time this is not waited for either.
+"""
+
+log = structlog.get_logger("host")
+
+
+class PollLoop:
+    """Looks at the host in a steady rhythm, and at once when it is asked to."""
+
+    def __init__(
+        self,
+        state: HostState,
+        client: MultipathdClient,
+        devices: Sysfs,
+        records: Records,
+        picture: Picture,
+        engine: Engine,
+        *,
+        storages: Callable[[list[Cell]], list[Cell]],
+        looks: Sequence[Callable[[], Sequence[str]]] = (),
+        initiators: Initiators | None = None,
+        skew: Callable[[], Mapping[str, float]] = dict,
+        readings: Readings | None = None,
+        uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
+    ) -> None:
+        """`storages(cells)` adds to a poll's cells what stands on the maps, and the cells of this node's storages.
+
+        `looks` are looked at now and then (see HostChecks), and so are the iSCSI `initiators` of a real host. `skew()` says how far other
+        nodes' wall clocks are ahead, `uptime()` gives the seconds since the host's boot.
+        """
+        self.collector = HealthCollector(
+            client,
+            records,
+            self._context,
+            devices=devices,
+            nvme=NvmeSysfs(devices.root).subsystems,
+            conversation=client.conversation,
+            readings=readings,
+        )
+        picture.device_names = self.collector.device_names
+        self._state = state
+        self._picture = picture
+        self._engine = engine
+        self._storages = storages
+        self._runner: Runner | None = None
+        self._cells: list[Cell] = []
+        self._polled: Sequence[Cell] = ()
+        self._told: tuple[ConfigView, list[Cell]] | None = None
+        """What the last poll told, and by which configuration; None during a poll."""
+        self._steady = Steady()
+        self._reached = reach_cell(self._steady.reach, time.time())
+        self._facts: tuple[object, dict[str, Any]] = (None, {})
+        """The detail of the node's facts, after what it was made from: one that stays the same object is not looked into again."""
+        self._peer_sizes = PeerSizes()
+        self._remembered = RememberedPaths()
+        self._regained = RegainedPaths(records, self.collector.adopt, time.monotonic)
+        self._allowed_since: dict[str, float] = {}
+        self._allowed_by: Model | None = None
+        self._uptime = uptime
+        self._slow_boot = SlowBoot()
+        self._took = 0.0
+        self._whole: set[str] = set()
+        """The maps that apply waits for and that had all their paths at the last poll."""
+        self._initiators = initiators
+        self._checks = (
+            HostChecks([*looks, initiators.look], skew, state.poll.set, compared=initiators.notes)
+            if initiators is not None
+            else HostChecks(looks, skew, state.poll.set)
+        )
+        self._kernel = KernelWatch(state.poll.set, lambda: self._took) if state.settings.udev == "auto" else None
+
+    def attach(self, runner: Runner) -> None:
+        """Give it the runner that the health goes to."""
+        self._runner = runner
+
+    def news(self, change: Publish) -> None:
+        """Take note of lives of other nodes that begin, and answer at once who asks what is remembered of it."""
+        if change.health and self._remembered.look(self._engine.exchange.streams, self._state.name, change.health):
+            self._state.poll.set()
+
+    def retell(self, config: ConfigView) -> None:
+        """Tell how apply fares now, which has not touched the host: without a poll, if `config` changes nothing for any map's health."""
+        if self._told is not None and self._runner is not None and self._state.outcome is not None:
+            before, cells = self._told
+            excused = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # maybe by the outcome of before
+            if not excused and same_for_health(before.model, config.model) and before.expected == config.expected:
+                self._told = (config, cells)
+                fares = apply_cell(self._state.outcome, time.time())
+                place = next((place for place in reversed(range(len(cells))) if cells[place].kind == MULTIPATH_APPLY), len(cells))
+                self._runner.observe([*cells[:place], fares, *cells[place + 1 :]])
+                return
+        self._state.poll.set()
+
+    @property
+    def reach(self) -> Reach:
+        """Whom this node does not hear or reach, as it is told to others."""
+        return self._steady.reach
+
+    async def run(self) -> None:
+        """Poll until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            group.create_task(self._poll_forever(), name="polls")
+            group.create_task(self._checks.run(), name="host-checks")
+            if self._kernel is not None:
+                group.create_task(self._kernel.run(), name="kernel-events")
+
+    async def _poll_forever(self) -> None:
+        while True:
+            self._state.poll.clear()
+            before = self._daemon()
+            await self._poll()
+            if self._daemon() != before or self._has_recovered():
+                self._state.apply.set()
+            self._state.polled.set()
+            await rested(self._state.poll, _rest(self._state.settings.poll_interval_ms, time.time()))
+
+    def _has_recovered(self) -> bool:
+        """Whether a map that apply waits for has all its paths since this poll."""
+        awaited = self._state.awaited
+        before, self._whole = self._whole, {cell.id for cell in self._cells if cell.id in awaited and _is_whole(cell)} if awaited else set()
+        return not self._whole <= before
+
+    def _daemon(self) -> tuple[str, Version | None]:
+        """What tells that there is another daemon to apply to; one that is busy is the same."""
+        facts = self.collector.facts
+        return "running" if facts.state == "busy" else facts.state, facts.version
+
+    async def _poll(self) -> None:
+        """Observe the host once. What keeps this node from looking is no reason to show what it saw before."""
+        assert self._runner is not None
+        self._told = None
+        await self._picture.ready()
+        begun, wall, config = time.perf_counter(), time.time(), self._picture.config
+        if not self._regained.settled:
+            await self._regain()
+        try:
+            self._cells = await self.collector.poll()
+        except Exception as fault:  # the host's files and answers are not in our hands; the loop must go on whatever they hold
+            log.error("health not collected", why=str(fault), exc_info=not isinstance(fault, PathmeshError))
+            self._cells = [not_seen(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
+        cells = self._storages(self._cells) if self._cells else []  # before the first whole poll nobody knows which maps there are
+        cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
+        told = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        told += [self._reach_cell(), *self._offers(), *self._state.more_cells]
+        self._runner.observe(self._dated(told, wall))
+        self._told = (config, told) if config is self._picture.config else None
+        self._took = time.perf_counter() - begun
+
+    def _dated(self, cells: list[Cell], wall: float) -> list[Cell]:
+        """A map at rest keeps its cell, and that its time. Where that is told otherwise than at the last poll, it was observed now."""
+        fresh, self._polled = renewed(self._polled, cells), cells
+        old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
+        return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
+
+    # -- what was learned ---------------------------------------------------------------------------------------------
+
+    async def _regain(self) -> None:
+        """Ask the others for what this node had learned, if it does not know."""
+        engine = self._engine
+        heard = engine.member is not None and engine.member.active and engine.caught_up
+        alone = engine.member is not None and len(self._picture.config.members) <= 1
+        try:
+            await self._regained.step(
+                lost=engine.identity.restored or await self.collector.lost(),
+                alone=alone,
+                heard=heard,
+                offers=lambda: offered(engine.exchange.streams, self._state.name),
+            )
+        except PathmeshError as fault:
+            log.warning("learned paths not asked for", code=fault.code, why=fault.message)
+
+    def _offers(self) -> list[Cell]:
+        """What this node tells for others that have lost their memory."""
+        streams = self._engine.exchange.streams
+        self._remembered.look(streams, self._state.name, streams.keys())
+        self._remembered.forget(self._engine.replica.registry.by_name.keys())
+        if not self._remembered.pending:
+            return []
+        return self._remembered.offers(streams, self._state.name, self._picture.heard(), time.time())
+
+    def _learning(self, config: ConfigView) -> bool:
+        """Whether what is seen now may be learned."""
+        return not self._booting(config) and self._state.name not in self._picture.maintenance()
+
+    def _booting(self, config: ConfigView) -> bool:
+        """Whether the host started so lately that some of its paths may still come up."""
+        return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_SECONDS
+
+    # -- what the rest of the node knows ------------------------------------------------------------------------------
+
+    def _reach_cell(self) -> Cell:
+        before = self._steady.reach
+        if self._steady.observe(look(self._engine, boottime_ms())) != before:
+            self._reached = reach_cell(self._steady.reach, time.time())
+        return msgspec.structs.replace(self._reached, observed_at=time.time())
+
+    def _context(self) -> Context:
+        config = self._picture.config
+        self._note_allowed(config)
+        return Context(
+            node=self._state.name,
+            model=config.model,
+            expected=config.expected,
+            outcome=self._state.outcome,
+            acceptances=self._acceptances(config) if config.acks else {},
+            allowed_since=self._allowed_since,
+            peer_sizes=self._peer_sizes.look(self._engine.exchange.streams, self._peers(), config.expected),
+            peer_priorities=self._peer_sizes.priorities,
+            learning=self._learning(config),
+            flap_failures=self._state.settings.flap_failures,
+            disk_acceptances=read_disk_acceptances(config.acks),
+        )
+
+    def _peers(self) -> frozenset[str]:
+        """The other nodes whose word is to be compared with this one's: it is fresh, and they are not at work on their paths."""
+        return frozenset(self._picture.heard()).difference(self._picture.maintenance(), [self._state.name])
+
+    def _with_agent(self, facts: Cell) -> Cell:
+        """The node's facts with what the agent adds to them: its feature level, whether it asks for its paths, what it cannot hear."""
+        heard = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
+        notes = [*self._checks.notes, *heard, *self._state.more_notes]
+        initiators = self._initiators.names if self._initiators is not None else ()
+        grounds = (facts.detail, notes, initiators, self._regained.asking, feature_level.LEVEL)
+        if grounds != self._facts[0]:
+            told = facts.read(NodeFacts)
+            detail = msgspec.structs.replace(
+                told,
+                notes=[*told.notes, *notes],
+                level=feature_level.LEVEL,
+                version=__version__,
+                asks_for_paths=self._regained.asking or UNSET,
+                initiators=initiators or UNSET,
+            )
+            self._facts = (grounds, detail.told())
+        return msgspec.structs.replace(facts, detail=self._facts[1])
+
+    def _note_allowed(self, config: ConfigView) -> None:
+        """Since when each LUN is allow-listed; what was so at the start has been for long."""
+        if config.model is self._allowed_by:
+            return
+        allowed, self._allowed_by = config.model.enabled, config.model
+        if self._allowed_since.keys() != allowed:
+            now = time.time() if self._state.polled.is_set() else 0.0
+            self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
+
+    def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
+        """This node's, each with its end by this node's clock. One without `since` tells no length, and ends at its wall time."""
+        prefix, found = f"ack/{self._state.name}/", {}
+        person = cache(lambda dot: person_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
+        for key, (dot, options) in config.acks.items():
+            if key.startswith(prefix):
+                acceptance = msgspec.structs.replace(acceptance_of(options, dot), person=person(dot) or msgspec.UNSET)
+                if (term := self._picture.terms.here(key, options)) is not None:
+                    acceptance = msgspec.structs.replace(acceptance, expires=term.expires)
+                found[key.removeprefix(prefix)] = acceptance
+        return found
+
+
+def _rest(interval_ms: int, wall: float) -> float:
+    """The seconds until the next steady poll. It falls on a tick, unless what it finds might then have to wait for its turn to be sent."""
+    return until_mark(interval_ms, wall) if interval_ms >= PUSH_GAP_MS + TICK_MS else interval_ms / 1000
+
+
+def _is_whole(cell: Cell) -> bool:
+    """Whether a map is there and all its paths are usable."""
+    paths = cell.read(MapDetail).paths if cell.kind == MULTIPATH_MAP else no_paths()
+    return paths["usable"] == paths["visible"] > 0

@@ -1,0 +1,261 @@
+"""This node's own host: the loop that applies the converged configuration, and the loop that reports the host's health.
+
+They meet in two places: apply waits for the first poll (it renders for the tools that are there), and a poll follows every apply at
+once. A daemon that comes or goes wakes apply.
+"""
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from agent.edits.writer import problem_json
+from agent.loops.apply_loop import ApplyLoop
+from agent.loops.debounce import AfterQuiet
+from agent.loops.health.duplicate_iqn import Initiators
+from agent.loops.health.poll import PollLoop
+from agent.loops.records_cache import HeldRecords
+from agent.loops.removal_gate import Knowledge
+from agent.loops.shared_state import HostState
+from agent.loops.storage.actions import StorageActs
+from agent.loops.storage.allowed_portals import AllowedPortals
+from agent.loops.storage.poll import StorageLoop
+from agent.loops.storage.proxmox import ProxmoxLoop
+from agent.loops.storage.proxmox_cfg_watch import StorageCfg
+from agent.settings.file import Settings
+from agent.statedir.applied_clock import AppliedClock
+from agent.view.cluster_view import Picture
+from agent.view.config_view import ConfigView
+from agent.view.connectivity import Reach
+from agent.view.expiry.maintenance import PREFIX as MAINTENANCE
+from apply.cells.apply_outcome import ApplyError
+from apply.config.login_portals import PORTAL_PREFIX
+from apply.config.model import Model
+from apply.files.dropins import DropIns
+from apply.files.host_paths import HostPaths
+from apply.files.initramfs import Initramfs
+from apply.files.other_managers import other_owners
+from apply.files.render import FRIENDLY, keeping_overrides, render, render_diff
+from apply.health.baseline import Baseline
+from apply.health.disk_acceptances import DISK_PREFIX, SIZE_PREFIX
+from apply.host.run_command import HostPrograms
+from apply.host.sysfs import Sysfs
+from apply.host.udev import NoUdev, Udev
+from apply.multipathd.client import MultipathdClient
+from apply.multipathd.control import Timing
+from apply.multipathd.reply_cache import Readings
+from apply.reconcile.attempt import Preview
+from apply.reconcile.reconciler import Reconciler
+from apply.volumes.direct_use import direct_use
+from apply.volumes.in_use import HostInUse
+from gossip.engine import Engine
+from gossip.events import Publish
+from gossip.runner import Runner
+from store.codes.table import advice
+from store.health.cells import Cell
+from store.kv import Records
+
+
+class Host:
+    """The host side of one node."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        name: str,
+        records: Records,
+        applied_clock: AppliedClock,
+        picture: Picture,
+        engine: Engine,
+        skew: Callable[[], Mapping[str, float]],
+    ) -> None:
+        """`skew()` says how far the wall clocks of other nodes are ahead, in seconds."""
+        multipath = settings.multipath
+        client = MultipathdClient(
+            multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, busy_for=lambda: _busy_for(picture.config.model)
+        )
+        devices, programs, readings = Sysfs(), HostPrograms(), Readings()
+        in_use = HostInUse(programs=programs)
+        self._state = HostState(name, multipath)
+        self._picture = picture
+        self._paths = HostPaths(multipath.etc_dir, settings.node.state_dir)
+        reconciler = Reconciler(
+            self._paths,
+            client,
+            HeldRecords(records),
+            readings=readings,
+            conversation=partial(client.conversation, patient=True),
+            in_use=in_use,
+            attached=devices.attached_wwids,
+            udev=Udev(programs) if multipath.udev == "auto" else NoUdev(),
+            facts=devices,
+            sizes=Sysfs(),  # not `devices`, whose cache of sizes the poll uses from another thread
+            direct_use=direct_use,
+            node=name,
+            accept_renames=multipath.accept_renames,
+            timing=Timing(reconfigure=float(multipath.reconfigure_timeout_seconds)),
+        )
+        self._knowledge = Knowledge(name, engine, applied_clock)
+        self.portals = AllowedPortals(multipath.iscsi_portals, records, picture, engine, self._knowledge)
+        """Where this host may log in."""
+        self._storages = StorageLoop(
+            self._state,
+            picture,
+            programs if multipath.storage_tools == "auto" else None,
+            allowed=self.portals.current,
+            wanted=self._wanted,
+        )
+        self._poll_soon, self._storages_soon = AfterQuiet(self._state.poll.set), AfterQuiet(self._storages.wake)
+        self._proxmox = self._proxmox_loop(settings, records)
+        self.storages = StorageActs(name, picture, self._storages, in_use, self._knowledge)
+        """What can be asked of this host's storages."""
+        self._polling = PollLoop(
+            self._state,
+            client,
+            devices,
+            records,
+            picture,
+            engine,
+            storages=self._cells,
+            looks=_looks(self._paths, real=multipath.storage_tools == "auto"),
+            initiators=Initiators(name, picture) if multipath.storage_tools == "auto" else None,
+            skew=skew,
+            readings=readings,
+        )
+        self._applying = ApplyLoop(
+            self._state,
+            reconciler,
+            records,
+            applied_clock,
+            picture,
+            engine,
+            self._knowledge,
+            tools_version=self._polling.collector.tools_version,
+            host_files=self.host_files,
+            retell=self._polling.retell,
+        )
+
+    async def _wanted(self) -> ConfigView | None:
+        return await self._applying.wanted()
+
+    def _proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
+        """None where Proxmox VE's file is not read."""
+        if settings.storage_cfg is None:
+            return None
+        cfg = StorageCfg(settings.storage_cfg, HostPrograms(), records, self._state.poll.set)
+        return ProxmoxLoop(self._state.name, cfg, self._storages, self._picture, records)
+
+    def _cells(self, maps: Sequence[Cell]) -> list[Cell]:
+        """The cells of a poll, with all that is told of storages."""
+        cells = self._storages.cells(maps)
+        return self._proxmox.cells(cells) if self._proxmox is not None else cells
+
+    async def baselines(self) -> Mapping[str, Baseline]:
+        """The paths that this host expects, by WWID or NQN."""
+        return await self._polling.collector.baselines()
+
+    def attach(self, runner: Runner) -> None:
+        """Give it the runner that its health goes to."""
+        self._polling.attach(runner)
+
+    def tell_also(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
+        """Have these in the node's report from now on, in place of those that were given before."""
+        state = self._state
+        if (cells, notes) != (state.more_cells, state.more_notes):
+            state.more_cells, state.more_notes = cells, notes
+            state.poll.set()
+
+    def news(self, change: Publish) -> None:
+        """Wake apply when the configuration moved, and a poll when somebody accepted paths, or maintenance begins or ends."""
+        self._polling.news(change)
+        self._applying.news(change)
+        if not change.keys and not change.settled:
+            return
+        self.portals.news(change)
+        acceptances = (f"ack/{self._state.name}/", DISK_PREFIX, SIZE_PREFIX)
+        if any(key.startswith((*acceptances, MAINTENANCE + self._state.name, "storage/", "member/")) for key in change.keys):
+            self._poll_soon.ask()
+        if change.settled or any(key.startswith(("storage/", "wwid/", "member/", PORTAL_PREFIX)) for key in change.keys):
+            self._storages_soon.ask()
+
+    async def run(self) -> None:
+        """Poll and apply until cancelled."""
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self.portals.run(), name="portals")
+                group.create_task(self._polling.run(), name="health")
+                group.create_task(self._applying.run(), name="apply")
+                group.create_task(self._storages.run(), name="storages")
+                if self._proxmox is not None:
+                    group.create_task(self._proxmox.run(), name="proxmox")
+        finally:
+            self._applying.stopped()
+
+    async def apply_now(self, *, may_harm: bool = False) -> dict[str, Any]:
+        """Apply again immediately: see `ApplyLoop.apply_now`."""
+        return await self._applying.apply_now(may_harm=may_harm)
+
+    async def purge(self) -> dict[str, Any]:
+        """Take everything of ours from this host: see `ApplyLoop.purge`."""
+        return await self._applying.purge()
+
+    async def keep(self) -> None:
+        """Take a purge back: the host gets what the configuration says."""
+        await self._applying.keep()
+
+    @property
+    def reach(self) -> Reach:
+        """Whom this node does not hear or reach, as it is told to others."""
+        return self._polling.reach
+
+    def host_files(self) -> tuple[str, ...]:
+        """Read the texts of this host's multipath configuration files that Pathmesh does not manage."""
+        return tuple(self._paths.files_of_others().values())
+
+    async def render(self) -> dict[str, Any]:
+        """This node's files as an apply would leave them, the difference to what is there, and what else it would do to this host."""
+        config = await self._applying.wanted() or self._picture.config
+        found, version = await self._applying.preview(), self._polling.collector.facts.version
+        rendered = render(
+            config.model, digest=config.apply_digest, tools_version=version, kept=found.kept_names, host_files=self.host_files()
+        )
+        rendered = keeping_overrides(rendered, found.overrides)
+        current = DropIns(self._paths.conf_dir, self._paths.kept_dir).present()
+        stay = {name: current[name] for name in found.standing & current.keys() & rendered.files.keys()}
+        friendly = {FRIENDLY: found.friendly_names} if found.friendly_names else {}
+        rendered = replace(rendered, files={**rendered.files, **friendly, **stay})
+        return {
+            "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
+            "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
+            "skipped": [problem_json(p) for p in rendered.skipped],
+            **_preview_json(found),
+        }
+
+
+def _busy_for(model: Model) -> float:
+    """The seconds after which multipathd says that it is too busy, if the configuration sets them."""
+    return int(model.defaults.get("uxsock_timeout", "0")) / 1000
+
+
+def _looks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
+    """What is looked at now and then; the initramfs only where multipathd is a real one, for it is this machine's."""
+    initramfs = Initramfs(paths)
+    return [partial(other_owners, paths), *([initramfs.notes] if real else [])]
+
+
+def _preview_json(found: Preview) -> dict[str, Any]:
+    return {
+        "allow_list": {"append": list(found.append), "disable": list(found.disable), "deferred": [_said(each) for each in found.deferred]},
+        "maps": {
+            "known": found.daemon,
+            "renamed": {wwid: {"from": old, "to": new} for wwid, (old, new) in found.renamed.items()},
+            "made": list(found.made),
+            "released": list(found.released),
+        },
+        "refused": [_said(each) for each in found.refused],
+    }
+
+
+def _said(error: ApplyError) -> dict[str, str]:
+    return {"code": error.code, "message": error.message, "hint": error.hint or advice(error.code)}

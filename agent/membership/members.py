@@ -1,0 +1,229 @@
+"""Members as users manage them: tokens, the join socket's answers, maintenance."""
+
+import asyncio
+import time
+from typing import Any
+
+from agent.edits.writer import Writer
+from agent.membership.admins import require_admin
+from agent.statedir.node_identity import Birth
+from agent.view.cluster_view import Picture
+from agent.view.expiry.maintenance import PREFIX, Maintenance, maintenance_reason, maintenance_value
+from agent.view.matrix.cell_json import iso
+from gossip.engine import Engine
+from gossip.join.messages import JoinCode, JoinMember, JoinReply, JoinRequest
+from gossip.join.tokens import TokenBook
+from gossip.runner import boottime_ms
+from gossip.wire.codec import VERSION_MAX, VERSION_MIN
+from store.errors import UsageError
+from store.limits import limit
+from store.replica.audit_user import person_of
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
+from store.replica.clocks import Dot
+
+
+def _identity(node: Member | JoinRequest) -> set[bytes | str]:
+    """What no two nodes share."""
+    return {node.actor, node.curve_key, node.signing_key}
+
+
+class Members:
+    """The registry's administration on this node."""
+
+    def __init__(self, engine: Engine, writer: Writer, picture: Picture, tokens: TokenBook, birth: Birth) -> None:
+        self._engine = engine
+        self._writer = writer
+        self._picture = picture
+        self._tokens = tokens
+        self._birth = birth
+        self._sponsoring = asyncio.Lock()
+        self.join_endpoint = ""
+        self.join_key = ""
+
+    def describe(self) -> list[dict[str, Any]]:
+        """All members, with what this node thinks of each."""
+        now, maintenance = boottime_ms(), self._picture.maintenance()
+        return [
+            {
+                "name": m.name,
+                "role": m.role.value,
+                "state": m.state.value,
+                "liveness": self.standing(m.name, now),
+                "maintenance": self.maintenance_json(m.name, maintenance[m.name]) if m.name in maintenance else None,
+                "connected": m.name == self._birth.name or self._engine.connected(m.name),
+                "actor": m.actor.hex(),
+                "public_key": m.curve_key,
+                "endpoints": [m.endpoint],
+                "age_seconds": self._picture.age_seconds(m.name),
+            }
+            for _, m in sorted(self._engine.replica.registry.by_name.items())
+        ]
+
+    def standing(self, name: str, now_ms: int) -> str:
+        """`online`, `suspect`, `offline`, `left` or `retired`."""
+        member = self._engine.replica.registry.by_name.get(name)
+        if member is None or member.state is MemberState.LEFT:
+            return "left"
+        if member.state is MemberState.RETIRED:
+            return "retired"
+        return "online" if name == self._engine.identity.name else self._engine.liveness.opinion(name).value
+
+    async def create_token(self, role: str, uses: int, ttl_seconds: int) -> dict[str, Any]:
+        """A new join token; its secret is in the answer and nowhere else."""
+        require_admin(self._engine, "make join tokens")
+        if role not in {r.value for r in Role}:
+            raise UsageError(f"there is no role {role!r}: there are {', '.join(Role)}", code="bad-role")
+        token = await self._tokens.create(
+            (self.join_endpoint,),
+            self.join_key,
+            self._birth.cluster_id,
+            role=Role(role),
+            uses=uses,
+            ttl_seconds=ttl_seconds,
+            now=time.time(),
+        )
+        return {"token": token.text(), "id": token.id, "expires": iso(token.expires)}
+
+    async def list_tokens(self) -> list[dict[str, Any]]:
+        """The tokens that this node made and still knows."""
+        now = time.time()
+        return [
+            {"id": r.id, "role": r.role.value, "uses_left": r.uses_left, "expires": iso(r.expires), "state": r.state(now).value}
+            for r in await self._tokens.list(now)
+        ]
+
+    async def revoke_token(self, token_id: str) -> None:
+        """End a token before its time."""
+        await self._tokens.revoke(token_id, time.time())
+
+    async def revoke_tokens(self) -> None:
+        """End all that are live."""
+        for token in await self.list_tokens():
+            if token["state"] == "live":
+                await self.revoke_token(token["id"])
+
+    async def sponsor(self, request: JoinRequest) -> JoinReply:
+        """Answer one joiner: redeem its token and write its registration. The join socket answers what is raised.
+
+        A joiner that comes again because the first answer was lost (same actor and keys) gets the same answer, while it is a member.
+        """
+        if request.version_max < VERSION_MIN or request.version_min > VERSION_MAX:
+            raise UsageError(
+                f"the joiner speaks protocol {request.version_min} to {request.version_max}, this cluster {VERSION_MIN} to {VERSION_MAX}",
+                code=JoinCode.VERSION_MISMATCH,
+            )
+        level = self._engine.replica.fold.level
+        if request.level < level:
+            raise UsageError(
+                f"this cluster is at feature level {level}, and the joiner speaks up to {request.level}: it would lack what the others do",
+                code=JoinCode.VERSION_MISMATCH,
+                hint="upgrade pathmesh on the joiner",
+            )
+        if not is_node_name(request.name):
+            raise UsageError(f"{request.name!r} is no node name", code="bad-name")
+        require_admin(self._engine, "let nodes in")
+        async with self._sponsoring:
+            return await self._sponsor(request)
+
+    async def _sponsor(self, request: JoinRequest) -> JoinReply:
+        """One joiner at a time: between the look at the name and the edit that takes it, nobody else may."""
+        await self._tokens.check(request.token_id, request.secret, request.actor, time.time())
+        registry = self._engine.replica.registry
+        self._refuse_ended(request)
+        joiner = registry.by_name.get(request.name)
+        if joiner is None or _identity(joiner) != _identity(request):
+            self._refuse_taken_name(request.name)
+            self._refuse_known_keys(request)
+            if len(registry.by_name) >= limit("members"):
+                raise UsageError(f"the cluster is full: it has {limit('members'):,} members", code=JoinCode.CLUSTER_FULL)
+            record = await self._tokens.redeem(request.token_id, request.secret, request.actor, time.time())
+            joiner = Member(
+                name=request.name,
+                actor=request.actor,
+                curve_key=request.curve_key,
+                signing_key=request.signing_key,
+                endpoint=request.endpoint,
+                role=record.role,
+                state=MemberState.JOINED,
+            )
+            await self._writer.record(
+                {MEMBER_PREFIX + joiner.name: member_value(joiner)}, reason=f"joined with token {record.id}", over_conflict=True
+            )
+        return JoinReply(
+            ok=True,
+            code=JoinCode.OK,
+            cluster=self._birth.cluster_id,
+            cluster_name=self._birth.cluster_name,
+            role=joiner.role,
+            sponsor=self._birth.name,
+            members=tuple(
+                JoinMember(name=m.name, actor=m.actor, curve_key=m.curve_key, signing_key=m.signing_key, endpoint=m.endpoint)
+                for m in self._engine.replica.registry.active
+            ),
+        )
+
+    def _refuse_ended(self, request: JoinRequest) -> None:
+        """An ending is final for an actor and its keys, also when another node has its name by now."""
+        replica, asking = self._engine.replica, _identity(request)
+        ended = {*replica.endings, *(m.actor for m in replica.registry.by_name.values() if not m.active)}
+        for actor in ended:
+            for author in replica.authors.get(actor, ()):
+                if asking & {actor, author.curve_key, author.signing_key}:
+                    raise UsageError(
+                        f"these keys are those of {author.name!r}, which is no member any more",
+                        code=JoinCode.RETIRED,
+                        hint="join once more, with a new token: that makes new keys",
+                    )
+
+    def _refuse_taken_name(self, name: str) -> None:
+        """Names are host names, so upper and lower case are the same (RFC 4343)."""
+        alike = [m.name for m in self._engine.replica.registry.active if m.name.lower() == name.lower()]
+        if not alike:
+            return
+        held = name if name in alike else alike[0]
+        standing = self.standing(held, boottime_ms())
+        hints = ["choose another name with --name"] if standing == "online" else []
+        if held != self._birth.name:
+            hints.append(
+                f"if this host is {held}, installed anew: retire the old one (`pathmesh member retire {held}` on {self._birth.name}), "
+                "then join with the same token"
+            )
+        case = "" if held == name else f"; {name!r} differs from it only in upper and lower case"
+        raise UsageError(
+            f"a node named {held!r} is registered already, and is {standing}{case}", code=JoinCode.NAME_TAKEN, hint="; ".join(hints)
+        )
+
+    def _refuse_known_keys(self, request: JoinRequest) -> None:
+        """A joiner proves that it has the token, not that it owns the keys it names: another member's are never taken."""
+        for member in self._engine.replica.registry.by_name.values():
+            if _identity(member) & _identity(request):
+                raise UsageError(
+                    f"the keys of {request.name!r} belong to the member {member.name!r}",
+                    code=JoinCode.FAILED,
+                    hint="was the keys directory copied from there? every node makes its own",
+                )
+
+    def maintenance_json(self, name: str, found: Maintenance) -> dict[str, Any]:
+        """A member's maintenance as users see it, with who wrote it."""
+        replica = self._engine.replica
+        written = replica.fold.winner(PREFIX + name)
+        return found.json() | {"author": written and written.author, "person": written and person_of(replica.signed(written.dot))}
+
+    async def set_maintenance(
+        self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
+    ) -> Dot | None:
+        """Begin (or change) a member's maintenance, or end it; None if nothing is to be written."""
+        member = self._engine.replica.registry.by_name.get(name)
+        if member is not None and member.state is MemberState.LEFT:
+            raise UsageError(f"{name} has left the cluster", code="not-found", hint="see `pathmesh member ls`")
+        if member is None or not member.active:
+            raise UsageError(f"no member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
+        present = self._picture.config.maintenance.get(name)
+        if not on and present is None:
+            return None
+        if on and present is not None and (present.reason, present.expires, expires_seconds) == (reason, None, None):
+            return None
+        now = time.time()
+        expires = None if expires_seconds is None else now + expires_seconds
+        value = maintenance_value(reason, now, expires) if on else None
+        return await self._writer.record({PREFIX + name: value}, reason=reason or maintenance_reason(name, on=on), dry_run=dry_run)

@@ -1,0 +1,82 @@
+"""Native NVMe subsystems and their namespaces in the status document."""
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from agent.view.cluster_view import Picture
+from agent.view.matrix.cell_json import cell_json, paths_json
+from apply.cells.multipath_map import MapDetail
+from apply.cells.nvme_subsystem import ListedNamespace, SubsystemDetail
+from store.health.cells import NVME_SUBSYSTEM
+from store.health.matrix import CellState, Expectation, Row, ShownCell, read_state, roll_up
+
+
+def subsystem_json(picture: Picture, row: Row) -> dict[str, Any]:
+    """Return one subsystem: its identity, its state on each node, and its namespaces with their state on each node."""
+    details = {name: shown.cell.read(SubsystemDetail) for name, shown in row.nodes.items() if shown.cell is not None}
+    return {
+        "nqn": row.id,
+        "product": next((detail.product for detail in details.values() if detail.product), None),
+        "serial": next((detail.serial for detail in details.values() if detail.serial), None),
+        "state": row.state.value,
+        **picture.since(row.kind, row.id).json(),
+        "namespaces": _namespaces(row, details, picture.maintenance()),
+        "nodes": {name: _node_json(picture, row, name, shown) for name, shown in row.nodes.items()},
+    }
+
+
+def find_namespace(picture: Picture, text: str) -> tuple[str, str] | None:
+    """Return the NQN and the WWID of the namespace that `text` names by its WWID or its link in /dev/disk/by-id, or None.
+
+    If several subsystems present the namespace, one that has lost it takes precedence.
+    """
+    wwid, found = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
+    for nqn, row in picture.rows(NVME_SUBSYSTEM).items():
+        for detail in (shown.cell.read(SubsystemDetail) for shown in row.nodes.values() if shown.cell is not None):
+            if any(each.wwid == wwid for each in detail.lost_namespaces or ()):
+                return nqn, wwid
+            if found is None and any(each.wwid == wwid for each in detail.namespaces or ()):
+                found = nqn, wwid
+    return found
+
+
+def _node_json(picture: Picture, row: Row, name: str, shown: ShownCell) -> dict[str, Any]:
+    """Return a node's cell with the same members as the cell of a LUN, whatever else that node has sent."""
+    cell = cell_json(shown, picture.seq(name, row.kind, row.id))
+    detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
+    subsystem = shown.cell.read(SubsystemDetail) if shown.cell is not None else SubsystemDetail()
+    age = picture.host_age_seconds(name)
+    return {
+        **{member: cell[member] for member in ("state", "reasons", "acked", "observed_at", "seq") if member in cell},
+        **({"last": cell["last"]} if isinstance(cell.get("last"), Mapping) else {}),
+        **paths_json(detail),
+        "controllers": [{"id": each.id, "state": each.state} for each in subsystem.path_list],
+        "namespace_count": subsystem.namespace_count or 0,
+        "lost_namespace_count": subsystem.lost_namespace_count or 0,
+        "age_seconds": None if age is None else round(age, 1),
+    }
+
+
+def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Collection[str]) -> list[dict[str, Any]]:
+    namespaces: dict[str, dict[str, Any]] = {}
+
+    def add(node: str, namespace: ListedNamespace) -> None:
+        entry = namespaces.setdefault(namespace.wwid, {"nsid": namespace.nsid, "wwid": namespace.wwid, "size_bytes": None, "nodes": {}})
+        entry["size_bytes"] = entry["size_bytes"] or namespace.size_bytes
+        # The ANA state of a controller that is not live is outdated, so the controller's own state is shown instead.
+        down = {each.id: each.state for each in details[node].path_list if each.state != "live"}
+        paths = {controller: down.get(controller, state) for controller, state in namespace.paths.items()}
+        state = CellState.UNKNOWN if row.nodes[node].state is CellState.UNKNOWN else read_state(namespace.state)
+        if row.nodes[node].state is CellState.PENDING and state is not CellState.HEALTHY:
+            state = CellState.PENDING
+        entry["nodes"][node] = {"state": state.value, "paths": paths | dict.fromkeys(namespace.missing_paths or (), "missing")}
+
+    for node, detail in sorted(details.items()):
+        for namespace in detail.namespaces or ():
+            add(node, namespace)
+        for lost in detail.lost_namespaces or ():
+            add(node, ListedNamespace(lost.nsid, lost.wwid, state=CellState.MISSING))
+    for entry in namespaces.values():
+        states = {node: CellState(cell["state"]) for node, cell in entry["nodes"].items() if node not in excluded}
+        entry["state"] = roll_up(states, Expectation(frozenset(states), wanted=True)).value
+    return sorted(namespaces.values(), key=lambda entry: (entry["nsid"], entry["wwid"]))

@@ -1,0 +1,147 @@
+"""What can be checked of a node whose agent does not run: settings, keys, modes, lock, database and guard. Changes nothing."""
+
+import contextlib
+import fcntl
+import sqlite3
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+from agent.settings.file import DEFAULT_PATH, Settings
+from agent.settings.file import check as check_settings
+from agent.statedir.node_identity import decode_birth
+from agent.statedir.watermark import FILE_NAME as GUARD_NAME
+from agent.statedir.watermark import Guard, GuardDamaged, read_guard
+from gossip.wire.keys import NodeKeys
+from store.codes.entry import Code, Severity
+from store.codes.files import (
+    ALREADY_RUNNING,
+    DATABASE_CORRUPT,
+    DATABASE_FAILED,
+    DATABASE_LOST,
+    DATABASE_RESTORED,
+    GUARD_DAMAGED,
+    GUARD_MISMATCH,
+    GUARD_MISSING,
+    NOT_A_MEMBER,
+    SETTINGS_INVALID,
+    STATE_DIR,
+    STATE_MODE,
+)
+from store.codes.finding import Finding, finding
+from store.database.sqlite import FILE_NAME
+from store.errors import PathmeshError
+from store.replica.checkpoint import decode_base
+from store.replica.clocks import Vector, join
+
+
+def examine(config: Path | None) -> list[Finding]:
+    """What is wrong with the files of the node that has this settings file (None = the default one)."""
+    try:
+        settings, faults = check_settings(config)
+    except PathmeshError as fault:
+        return [_of(fault)]
+    file = config or DEFAULT_PATH
+    places = [f"{file}: {fault.key}" if fault.key else f"{file}" for fault in faults]
+    wrong = [finding(SETTINGS_INVALID, f"{place}: {f.message}", f.hint) for place, f in zip(places, faults, strict=True)]
+    return [*wrong, *_keys(settings), *_state(settings)]
+
+
+def _of(fault: PathmeshError) -> Finding:
+    return Finding(Code(fault.code), Severity.ERROR, fault.message, fault.hint)
+
+
+def _keys(settings: Settings) -> Iterator[Finding]:
+    try:
+        NodeKeys.load(settings.node.keys_dir)
+    except PathmeshError as fault:
+        yield _of(fault)
+
+
+def _state(settings: Settings) -> Iterator[Finding]:
+    directory = settings.node.state_dir
+    try:
+        mode = stat.S_IMODE(directory.stat().st_mode)
+        guard = read_guard(directory)
+    except FileNotFoundError:
+        yield finding(NOT_A_MEMBER, f"{directory}: there is no such directory")
+        return
+    except OSError as fault:
+        yield finding(STATE_DIR, f"{directory}: {fault.strerror}", "run it as root, or as the agent's user")
+        return
+    except PathmeshError as fault:
+        yield _of(fault)
+        return
+    except GuardDamaged as fault:
+        yield finding(GUARD_DAMAGED, f"{directory / GUARD_NAME}: cannot be used: {fault}")
+        guard = None
+    if mode & 0o077:
+        yield finding(STATE_MODE, f"{directory}: mode {mode:04o} lets others look into it", f"chmod 700 {directory}")
+    if _locked(directory / "lock"):
+        yield finding(ALREADY_RUNNING, f"{directory}: a process uses it")
+        return
+    yield from _database(settings, guard)
+
+
+def _locked(path: Path) -> bool:
+    try:
+        with path.open("rb") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return True
+    except OSError:
+        return False
+    return False
+
+
+def _database(settings: Settings, guard: Guard | None) -> Iterator[Finding]:
+    path = settings.node.state_dir / FILE_NAME
+    if not path.exists():
+        if guard is None:
+            yield finding(NOT_A_MEMBER, f"{path}: there is none")
+        elif guard.others:
+            yield finding(DATABASE_LOST, f"{path}: it is gone")
+        else:
+            yield finding(DATABASE_LOST, f"{path}: it is gone, and no peer has a copy", "bring it back from a backup", Severity.ERROR)
+        return
+    try:
+        with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as database:
+            [[verdict]] = database.execute("PRAGMA quick_check(1)").fetchall()
+            if verdict != "ok":
+                raise sqlite3.DatabaseError(verdict)
+            actor, epoch, clock = _read(database, settings)
+    except sqlite3.OperationalError as fault:
+        yield finding(DATABASE_FAILED, f"{path}: {fault}", "run it as root, or as the agent's user; check the disk")
+    except (sqlite3.DatabaseError, ValueError) as fault:
+        hint = "start the agent: it sets the file aside and its peers fill a new one"
+        if guard is None or not guard.others:
+            hint = "keep the file; bring it back from a backup"
+        yield finding(DATABASE_CORRUPT, f"{path}: {fault}", hint)
+    except PathmeshError as fault:
+        yield _of(fault)
+    else:
+        yield from _compared(path, guard, actor, epoch, clock)
+
+
+def _read(database: sqlite3.Connection, settings: Settings) -> tuple[bytes, int, Vector]:
+    """The node's actor, its boot epoch, and the clock of the edits that are there."""
+    meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
+    birth = decode_birth(meta.get("node"), settings)
+    clock = dict(database.execute("SELECT actor, max(counter) FROM edits GROUP BY actor").fetchall())
+    base = database.execute("SELECT body FROM base").fetchall() if _has_base(database) else []
+    collected = decode_base(base[0][0]).clock if base else {}
+    return birth.actor, int.from_bytes(meta.get("epoch", b""), "big"), join(clock, collected)
+
+
+def _has_base(database: sqlite3.Connection) -> bool:
+    """Whether the file is of a version that collects edits."""
+    return bool(database.execute("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'base'").fetchall())
+
+
+def _compared(path: Path, guard: Guard | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
+    if guard is None:
+        yield finding(GUARD_MISSING, f"{path.with_name(GUARD_NAME)}: there is none")
+    elif guard.birth.actor != actor:
+        yield finding(GUARD_MISMATCH, f"{path.with_name(GUARD_NAME)}: guards another node, {guard.birth.name}")
+    elif not guard.fits(epoch, clock):
+        yield finding(DATABASE_RESTORED, f"{path}: it is not the newest that this node had")

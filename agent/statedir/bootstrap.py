@@ -1,0 +1,296 @@
+"""Making a node: `init` starts a cluster, `join` enters one; without an agent, once per node, and undone as a whole if it fails."""
+
+import asyncio
+import contextlib
+import secrets
+import socket
+import time
+from enum import Enum
+from pathlib import Path
+
+from agent.settings.file import Settings
+from agent.statedir.new_identity_hints import set_aside
+from agent.statedir.node_identity import Birth, encode_birth
+from agent.statedir.recovery import COPY_MARKER
+from agent.statedir.restore_swap import finish_if_interrupted
+from agent.statedir.watermark import FILE_NAME as GUARD_NAME
+from agent.statedir.watermark import Guard, GuardDamaged, read_guard, write_guard
+from gossip.join.client import request_join, request_of
+from gossip.join.messages import JoinCode, JoinReply
+from gossip.join.tokens import JoinToken
+from gossip.wire.keys import JOIN_FILE, MESH_FILE, SIGNING_FILE, NodeKeys, verify
+from store import atomic_file
+from store.codes.files import ALREADY_RUNNING, JOIN_FAILED, JOIN_TIMEOUT
+from store.database.sqlite import FILE_NAME, Database, Loaded
+from store.errors import PathmeshError, UnavailableError, UsageError
+from store.failpoints import reach
+from store.replica.auth.authorization import CLUSTER_KEY
+from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, is_node_name, member_value
+from store.replica.clocks import ACTOR_BYTES
+from store.replica.edits import Edit, SignedEdit, encode_body, seal
+from store.replica.feature_level import LEVEL, LEVEL_KEY, level_value
+from store.replica.replica import Replica
+
+JOIN_TIMEOUT_SECONDS = 15.0
+_BEGUN = "begun"
+"""A fact that is stored before the keys are written. It marks them as leftovers if the command is interrupted."""
+_JOINING = "joining"
+_KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE)
+_UNANSWERED = frozenset({JOIN_TIMEOUT, JOIN_FAILED})
+"""With these it is open whether the sponsor registered the node."""
+
+
+class _Stage(Enum):
+    """How far a node has come."""
+
+    NOTHING = "never made"
+    BEGUN = "interrupted before any other node could learn of its keys"
+    JOINING = "asked to join, without an answer"
+    MADE = "a member"
+
+
+def init(settings: Settings, name: str, cluster: str) -> None:
+    """Make keys, database and a new cluster with this node as its first admin; refuses if one exists."""
+    check_names(name, cluster)
+    check_new(settings, None)
+    asyncio.run(_init(settings, name, cluster))
+
+
+def join(settings: Settings, token_text: str, name: str) -> JoinReply:
+    """Make keys, enter the cluster that the token names, and keep and return what its sponsor said.
+
+    If the sponsor's answer is lost, the node may be registered already: keys and actor are kept, and the next `join` goes on with them.
+    """
+    check_names(name, "x")
+    token = JoinToken.parse(token_text)
+    check_new(settings, token_text)
+    return asyncio.run(_join(settings, token, name))
+
+
+def check_new(settings: Settings, token_text: str | None) -> None:
+    """Raise what `init`, or `join` with this token, would raise for a node that was set up before, or for what is no token."""
+    token = None if token_text is None else JoinToken.parse(token_text)
+    stage = asyncio.run(_stage(settings))
+    if stage is _Stage.JOINING and token is None:
+        hint = f"Repeat the join command on this host. To create a cluster instead, first run {set_aside(settings.node)}."
+        raise UsageError(f"{settings.node.state_dir}: a join was interrupted; nothing was changed", code="already-member", hint=hint)
+    if stage not in (_Stage.BEGUN, _Stage.JOINING):
+        _refuse_if_made(settings, stage, token)
+
+
+def check_names(name: str, cluster: str) -> None:
+    """UsageError for a name that no node or cluster may have."""
+    if not is_node_name(name):
+        raise UsageError(f"{name!r} is no node name: letters, digits and '-', at most 63", code="bad-name", hint="name it with --name")
+    if not cluster or len(cluster) > 63 or not cluster.isprintable():
+        raise UsageError(f"{cluster!r} is no cluster name: 1 to 63 printable characters", code="bad-name")
+
+
+def advertised(listen: str, advertise: str | None) -> str:
+    """The endpoint that others are told: the configured one, or the listening one with this host's address in place of a wildcard."""
+    if advertise is not None:
+        return advertise
+    host, _, port = listen.removeprefix("tcp://").rpartition(":")
+    if host not in ("0.0.0.0", "*", "[::]"):
+        return listen
+    if routed := _routed_address():
+        return f"tcp://{routed}:{port}"
+    from agent.settings.own_addresses import at, reachable
+
+    found = reachable(listen)
+    return at(found[0].ip, listen) if len(found) == 1 else f"tcp://127.0.0.1:{port}"
+
+
+def _routed_address() -> str | None:
+    """The address of the interface with the default route, if there is one; no packet is sent to find it."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        try:
+            probe.connect(("192.0.2.1", 9))
+            return str(probe.getsockname()[0])
+        except OSError:
+            return None
+
+
+def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
+    directory = settings.node.state_dir
+    traces = (directory / GUARD_NAME, *(settings.node.keys_dir / name for name in _KEY_FILES))
+    made = directory / FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
+    if made is not None:
+        raise UsageError(
+            f"{made}: this node was set up before{_home(directory, token)}; nothing was changed",
+            code="already-member",
+            hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside(settings.node)}.",
+        )
+
+
+def _home(state_dir: Path, token: JoinToken | None) -> str:
+    """The cluster that this node belongs to, as far as that is known, and whether the token is of another one."""
+    with contextlib.suppress(GuardDamaged, PathmeshError):
+        guard = read_guard(state_dir)
+        if guard is not None:
+            other = ", and the token is of another one" if token is not None and token.cluster != guard.birth.cluster_id else ""
+            return f": it belongs to the cluster {guard.birth.cluster_name!r}{other}"
+    return ""
+
+
+def _undo(settings: Settings) -> None:
+    """Leave the directories as they were. The keys go first, because only the database marks them as leftovers."""
+    _forget_keys(settings)
+    _forget(settings.node.state_dir, [GUARD_NAME, *(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+
+
+def _forget_keys(settings: Settings) -> None:
+    _forget(settings.node.keys_dir, [name + suffix for name in _KEY_FILES for suffix in ("", atomic_file.TEMPORARY_SUFFIX)])
+
+
+def _forget(directory: Path, names: "list[str] | tuple[str, ...]") -> None:
+    for name in names:
+        with contextlib.suppress(OSError):
+            (directory / name).unlink(missing_ok=True)
+
+
+async def _open_new(settings: Settings) -> Database:
+    """Open the database of a node that is being set up. Its lock keeps a second `init` or `join` away from the keys."""
+    with contextlib.suppress(OSError):  # Saving the keys reports the error.
+        atomic_file.make_directory(settings.node.keys_dir, 0o700)
+    existed = (settings.node.state_dir / FILE_NAME).exists()
+    try:
+        database = await Database.open(settings.node.state_dir)
+    except PathmeshError as fault:
+        if not existed and fault.code != ALREADY_RUNNING:
+            _forget(settings.node.state_dir, [*(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
+        raise
+    try:
+        if _stage_of(settings, await database.load()) is _Stage.MADE:  # Another command has finished since the first check.
+            _refuse_if_made(settings, _Stage.MADE)
+    except BaseException:
+        await database.close()
+        raise
+    return database
+
+
+async def _new_keys(settings: Settings, database: Database) -> NodeKeys:
+    """Replace whatever an interrupted `init` or `join` has left with new keys."""
+    await database.begin_anew({_BEGUN: b""}, (), ())
+    _forget(settings.node.state_dir, [COPY_MARKER])
+    _forget_keys(settings)
+    keys = NodeKeys.generate()
+    keys.save(settings.node.keys_dir)
+    reach("setup.keys")
+    return keys
+
+
+async def _init(settings: Settings, name: str, cluster: str) -> None:
+    database = await _open_new(settings)
+    try:
+        try:
+            await _found(settings, database, name, cluster)
+        finally:
+            await database.close()
+    except BaseException:
+        _undo(settings)
+        raise
+
+
+def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[Birth, Member, SignedEdit]:
+    """A new cluster with this node as its admin, and its first edit."""
+    actor, cluster_id = secrets.token_bytes(ACTOR_BYTES), secrets.token_hex(16)
+    member = Member(
+        name,
+        actor,
+        keys.mesh_public,
+        keys.signing_public,
+        advertised(settings.gossip.listen, settings.gossip.advertise),
+        Role.ADMIN,
+        MemberState.JOINED,
+    )
+    edit = Edit(
+        actor=actor,
+        counter=1,
+        context={},
+        lamport=1,
+        author=name,
+        wall=time.time(),
+        changes={
+            CLUSTER_KEY: {"id": cluster_id, "name": cluster},
+            LEVEL_KEY: level_value(level),
+            MEMBER_PREFIX + name: member_value(member),
+        },
+        reason="init",
+    )
+    body = encode_body(edit)
+    signed = seal(edit, body, keys.sign(body))
+    Replica(cluster_id, verify).commit(signed)
+    return Birth(name, actor, cluster_id, cluster), member, signed
+
+
+async def _found(settings: Settings, database: Database, name: str, cluster: str) -> None:
+    keys = await _new_keys(settings, database)
+    birth, member, signed = founding(settings, keys, name, cluster, LEVEL)  # who is of an older version cannot join, and is told so
+    await database.begin_anew({"node": encode_birth(birth)}, [signed], ())
+    write_guard(settings.node.state_dir, Guard(birth, least=1, ceiling=1, members=(member,)))
+
+
+async def _stage(settings: Settings) -> _Stage:
+    """How far this node's database says it has come; one that says nothing is as good as none."""
+    finish_if_interrupted(settings)  # Otherwise the agent would finish that restore later, and replace the new node.
+    if not (settings.node.state_dir / FILE_NAME).exists():
+        return _Stage.NOTHING
+    try:
+        database = await Database.open(settings.node.state_dir)
+    except UnavailableError as fault:
+        if fault.code == ALREADY_RUNNING:
+            return _Stage.MADE
+        raise
+    try:
+        return _stage_of(settings, await database.load())
+    finally:
+        await database.close()
+
+
+def _stage_of(settings: Settings, loaded: Loaded) -> _Stage:
+    # The guard file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
+    complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / GUARD_NAME).exists())
+    if _JOINING in loaded.meta and not complete and not loaded.log:
+        return _Stage.JOINING
+    if "node" in loaded.meta or loaded.log:
+        return _Stage.MADE
+    return _Stage.BEGUN if _BEGUN in loaded.meta else _Stage.NOTHING
+
+
+async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
+    """Ask the sponsor. Undone if it is certain that nobody registered this node, now or in an earlier try, or that it was retired."""
+    database, certain = await _open_new(settings), False
+    try:
+        try:
+            earlier = (await database.load()).meta.get(_JOINING)
+            if not all((settings.node.keys_dir / file).exists() for file in _KEY_FILES):
+                earlier = None  # The undoing of a refused join was interrupted.
+            certain = earlier is None
+            keys = await _new_keys(settings, database) if earlier is None else NodeKeys.load(settings.node.keys_dir)
+            actor = earlier or secrets.token_bytes(ACTOR_BYTES)
+            await database.put_meta({_JOINING: actor})
+            certain = False
+            try:
+                endpoint = advertised(settings.gossip.listen, settings.gossip.advertise)
+                reply = await request_join(token, request_of(token, name, actor, keys, endpoint), JOIN_TIMEOUT_SECONDS)
+            except PathmeshError as fault:
+                certain = fault.code == JoinCode.RETIRED or (earlier is None and fault.code not in _UNANSWERED)
+                raise
+            reach("setup.admitted")
+            birth = Birth(name, actor, reply.cluster, reply.cluster_name, _bootstrap(reply))
+            await database.put_meta({"node": encode_birth(birth)})
+            reach("setup.stored")
+            write_guard(settings.node.state_dir, Guard(birth, members=birth.bootstrap))
+        finally:
+            await database.close()
+    except BaseException:
+        if certain:
+            _undo(settings)
+        raise
+    return reply
+
+
+def _bootstrap(reply: JoinReply) -> tuple[Member, ...]:
+    """Those whom the sponsor named, trusted until the registry itself is here."""
+    return tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)

@@ -1,0 +1,1 @@
+"""The health matrix of LUNs by nodes: change tracking and JSON."""

@@ -1,0 +1,61 @@
+"""Edits name who asked for them, and never wait for the name."""
+
+import asyncio
+import os
+import threading
+from typing import Any
+
+import pytest
+
+from agent.access import name_service
+from agent.access.usernames import NAME_SECONDS, People, acting_for
+from scripts.cluster.nodes import wait_for
+from store.replica.audit_user import person_of
+
+
+def test_a_hanging_lookup_holds_up_no_write_and_no_other_name(lone: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    answers, people, me, asked = threading.Event(), People(), os.geteuid(), []
+
+    def user_name(uid: int) -> str:
+        asked.append(uid)
+        return "alice" if uid == me and answers.wait(30) else "bob"
+
+    def written(reason: str) -> Any:
+        found = lone.ask("PUT", "/v1/members/n1/maintenance", {"on": True, "reason": reason}).json["maintenance"]
+        return found["author"], found["person"]
+
+    monkeypatch.setattr(name_service, "user_name", user_name)
+    for module in ("app", "connections"):
+        monkeypatch.setattr(f"agent.api.{module}.people", people)
+    try:
+        assert written("one") == written("two") == ("n1", str(me))
+        wait_for("another's name", lambda: people.name(me + 1) == "bob")
+    finally:
+        answers.set()
+    wait_for("the name", lambda: people.name(me) == "alice")
+    assert written("three") == ("n1", "alice") and asked.count(me) == 1
+    assert lone.get("/v1/history?limit=1")["edits"][0]["person"] == "alice"
+    event = [each for each in lone.get("/v1/events")["events"] if each["kind"] == "edit"][-1]
+    assert (event["person"], event["message"]) == ("alice", "alice@n1 began the maintenance of n1: three")
+
+
+def test_the_last_name_stays_until_another_is_said(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, said, names = 0.0, ["alice", "7", "b\udcffb"], []
+    monkeypatch.setattr(name_service, "user_name", lambda _: said.pop(0))
+    people = People(lambda: now)
+    while said:
+        now += NAME_SECONDS
+        people.expect(7)
+        wait_for("the answer", lambda: people._users[7].due)
+        names.append(people.name(7))
+    assert names == ["alice", "alice", "b?b"]
+
+
+@pytest.mark.anyio
+async def test_what_a_request_started_names_nobody(memory_cluster: Any) -> None:
+    node = memory_cluster("n1")["n1"]
+    with acting_for("alice"):
+        own = await node.writer.record({"ack/n1/a": {}})
+        started = await asyncio.create_task(node.writer.record({"ack/n1/b": {}}))
+    later = await node.writer.record({"ack/n1/c": {}})
+    assert [person_of(node.engine.replica.signed(dot)) for dot in (own, started, later)] == ["alice", None, None]

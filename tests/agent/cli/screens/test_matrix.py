@@ -1,0 +1,48 @@
+"""The matrix of many nodes on a small screen."""
+
+from typing import Any
+
+import pytest
+
+from agent.cli.console import Console
+from agent.cli.screens.matrix import screen
+
+
+@pytest.fixture(autouse=True)
+def small(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "80")
+
+
+def row(name: str, state: str = "healthy", prefix: str = "n", **cells: str) -> dict[str, Any]:
+    nodes = {f"{prefix}{n}": {"state": cells.get(f"n{n}", "healthy"), "paths": {"usable": 2, "expected": 2}} for n in range(1, 17)}
+    return {"kind": "multipath.map", "id": name, "state": state, "nodes": nodes}
+
+
+def test_the_worst_come_first_and_the_others_are_counted() -> None:
+    rows = [row("3" * 33), row("w", "partial", n16="failed", n9="degraded", n4="unknown")]
+    assert screen(Console(), rows, {"w": "pool"}) == [
+        "RESOURCE                           STATE    n16       n9       n4   n1   n2",
+        "pool                               partial  FAIL 2/2  deg 2/2  ?    2/2  2/2",
+        "333333333333333333333333333333333  healthy  2/2       2/2      2/2  2/2  2/2",
+        "and 11 more nodes: -v shows all, --node N one",
+        "FAIL=failed, deg=degraded, ?=unknown",
+    ]
+
+
+def test_trouble_that_has_no_room_is_counted_also_when_rows_are_cut() -> None:
+    rows = [row(f"pool{number}", "failed", **{f"n{n}": "failed" for n in range(1, 11)}) for number in range(40)]
+    lines = screen(Console(), rows, {}, 22)
+    assert len(lines) == 22
+    assert lines[-3:-1] == ["and 22 more rows", "and 10 more nodes, 4 with trouble: -v shows all, --node N one"]
+
+
+@pytest.mark.parametrize("width", [40, 80, 132])
+def test_no_name_makes_it_wider_than_the_screen(monkeypatch: pytest.MonkeyPatch, width: int) -> None:
+    monkeypatch.setenv("COLUMNS", str(width))
+    for length in range(1, 62, 3):
+        rows = [row("w" * n, "degraded", "n" * length, n7="degraded") for n in (3, 33, 223)]
+        for cell in rows[0]["nodes"].values():
+            cell["flags"] = ["merged-luns"]
+        lines = screen(Console(), rows, {})
+        assert max(map(len, lines)) <= width
+        assert lines[0].split()[2].endswith("7") and "w" * 223 in "".join(lines)

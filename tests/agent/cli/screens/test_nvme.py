@@ -1,0 +1,117 @@
+"""Native NVMe in `status`, `lun ls`, `lun show` and `lun accept`, with a whole agent that reads a sysfs tree of the test."""
+
+import json
+import re
+import shlex
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.statedir.bootstrap import init
+from apply.health.nvme.sysfs import NvmeSysfs
+from scripts.cluster.nodes import wait_for
+
+NQN = "nqn.2001-05.com.example:shelf"
+FIRST, SECOND = "eui.00000000000000a3", "eui.00000000000000a8"
+
+
+class Shelf:
+    """A node with one subsystem of two controllers. Its devices `nvme0n1` and `nvme0n2` are the namespaces 3 and 8."""
+
+    def __init__(self, root: Path, run: Any) -> None:
+        self.directory = root / "class/nvme-subsystem/nvme-subsys0"
+        self.node: Any = None
+        self._run = run
+        self.write({"subsysnqn": NQN, "model": "Example Shelf"})
+        for number in (0, 1):
+            address = f"traddr=10.0.{number}.9,trsvcid=4420,src_addr=10.0.{number}.2"
+            self.write({f"nvme{number}/transport": "tcp", f"nvme{number}/address": address, f"nvme{number}/state": "live"})
+        for device, nsid, wwid in ((1, 3, FIRST), (2, 8, SECOND)):
+            self.write({f"nvme0n{device}/nsid": str(nsid), f"nvme0n{device}/wwid": wwid, f"nvme0n{device}/size": "2097152"})
+            self.write({f"nvme{number}/nvme0c{number}n{device}/ana_state": "optimized" for number in (0, 1)})
+
+    def write(self, files: dict[str, str]) -> None:
+        for name, text in files.items():
+            (self.directory / name).parent.mkdir(parents=True, exist_ok=True)
+            (self.directory / name).write_text(text)
+
+    def pathmesh(self, line: str) -> str:
+        result = self._run("--socket", str(self.node.settings.api.socket), *shlex.split(line))
+        assert result.exit_code == 0, result.stderr
+        return str(result.stdout + result.stderr)
+
+    def json(self, line: str) -> Any:
+        return next(json.loads(each) for each in self.pathmesh(f"{line} --json").splitlines() if each.startswith("{"))
+
+    def wait_for_namespaces(self, *states: str) -> None:
+        def reached() -> bool:
+            subsystems = self.node.get("/v1/status")["subsystems"]
+            settled = all((each["state"] == "healthy") == (set(states) == {"healthy"}) for each in subsystems)
+            return settled and tuple(namespace["state"] for each in subsystems for namespace in each["namespaces"]) == states
+
+        wait_for(f"the namespaces are {states}", reached, 30)
+
+    def paste_hint(self, code: str) -> str:
+        [hint] = [finding["hint"] for finding in self.node.get("/v1/status")["findings"] if finding["code"] == code]
+        [command] = re.findall("`pathmesh ([^`]+)`", hint)
+        return self.pathmesh(command)
+
+
+@pytest.fixture
+def shelf(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, settings_in: Any, live_node: Any, run: Any) -> Iterator[Shelf]:
+    shelf = Shelf(tmp_path / "sys", run)
+    monkeypatch.setattr("agent.loops.health.poll.NvmeSysfs", lambda _: NvmeSysfs(tmp_path / "sys"))
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+    with live_node(settings, luns=("3624a9370e92ace0b12e941bf000cb4d5",)) as shelf.node:
+        shelf.pathmesh("defaults set learn-window=0")
+        shelf.wait_for_namespaces("healthy", "healthy")
+        wait_for("the controllers are learned", lambda: shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["paths"]["expected"] == 2, 30)
+        yield shelf
+
+
+def test_every_screen_shows_subsystems_and_namespaces(shelf: Shelf) -> None:
+    assert re.search(rf"healthy +{NQN} +Example Shelf\n +healthy +namespace 3 +{FIRST} +1", shelf.pathmesh("status"))
+    assert f"subsystem\t{NQN}\thealthy\t\nnamespace\t{FIRST}\thealthy\t\n" in shelf.pathmesh("-o tsv status")
+    assert re.search(rf"{NQN} .*\n +{FIRST} +3 +healthy .*\n +{SECOND} +8 +healthy", shelf.pathmesh("lun ls"))
+    assert NQN not in shelf.pathmesh("-o tsv lun ls") + shelf.pathmesh("lun ls --state failed") + shelf.pathmesh("status --state failed")
+    listing = shelf.json("lun ls")
+    assert (listing["wwids"], shelf.json("status")["luns"], [each["nqn"] for each in listing["subsystems"]]) == ([], [], [NQN])
+    for name in (NQN, SECOND, f"/dev/disk/by-id/nvme-{SECOND}"):
+        assert re.search(rf"8 +{SECOND} .* n1 +healthy +2 optimized", shelf.pathmesh(f"lun show {name}"))
+    assert shelf.json(f"lun show {NQN}")["health"]["namespaces"][1]["nsid"] == 8
+    assert f"namespace\tn1\t{SECOND}\thealthy" in shelf.pathmesh(f"-o tsv lun show {NQN}")
+
+
+def test_lost_namespaces_are_named_and_accepted_one_by_one_or_with_the_hint(shelf: Shelf) -> None:
+    for device in ("nvme0n1", "nvme0n2"):
+        shutil.rmtree(shelf.directory / device)
+    shelf.wait_for_namespaces("failed", "failed")
+    status = shelf.pathmesh("status")
+    assert f"3 ({FIRST}), 8 ({SECOND})" in status and "missing on n1" in status and "cluster san  failed" in status
+    assert SECOND in shelf.pathmesh(f"lun accept {NQN} --dry-run")
+    assert "namespaces" not in shelf.node.ask("POST", f"/v1/luns/{NQN}/accept?dry_run=true", {"shown": shown_paths(shelf)}).json
+    assert shelf.node.get("/v1/dump")["acks"] == {}
+    assert f"no longer expected: namespace {FIRST}" in shelf.pathmesh(f"lun accept {FIRST}")
+    shelf.wait_for_namespaces("failed")
+    assert f"no longer expected: namespace {SECOND}" in shelf.paste_hint("namespace-lost")
+    wait_for("the subsystem is healthy", lambda: shelf.node.get(f"/v1/luns/{NQN}")["state"] == "healthy", 30)
+
+
+def shown_paths(shelf: Shelf) -> dict[str, list[str]]:
+    return {"n1": [each["id"] for each in shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["controllers"]]}
+
+
+def test_an_outage_says_that_io_waits_and_a_subsystem_that_is_gone_can_be_accepted(shelf: Shelf) -> None:
+    shelf.write({"nvme0/state": "connecting", "nvme1/state": "connecting"})
+    shelf.wait_for_namespaces("failed", "failed")
+    assert "I/O waits because no controller is live" in shelf.pathmesh("status")
+    shown = shelf.pathmesh(f"lun show {NQN}")
+    assert "2 connecting" in shown and "optimized" not in shown and "multipathd" not in shown and "lun accept" not in shown
+    shutil.rmtree(shelf.directory)
+    wait_for("it is gone", lambda: shelf.node.get(f"/v1/luns/{NQN}")["nodes"]["n1"]["missing_paths"], 30)
+    shelf.paste_hint("controller-lost")
+    shelf.wait_for_namespaces()

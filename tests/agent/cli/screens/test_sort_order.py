@@ -1,0 +1,60 @@
+"""The fewest usable paths come first on every screen, and a last path is always told."""
+
+from typing import Any
+
+from agent.cli.console import Console
+from agent.cli.screens import matrix
+from agent.cli.screens import status as status_screen
+from agent.cli.screens.filters import EVERYTHING
+
+
+def lun(name: str, state: str, usable: int, expected: int = 4, **cell: Any) -> dict[str, Any]:
+    well = {"state": "healthy", "paths": {"usable": 2, "expected": 2}}
+    nodes = {"n1": well, "n2": {"state": state, "paths": {"usable": usable, "expected": expected}, **cell}}
+    return {"kind": "multipath.map", "id": name, "wwid": name, "state": state, "nodes": nodes}
+
+
+LUNS = [
+    lun("a", "healthy", 2, 2),
+    lun("b", "unknown", 1, last={"state": "degraded"}),
+    lun("c", "degraded", 3),
+    lun("d", "healthy", 1, 1),
+    lun("e", "degraded", 1),
+    lun("f", "failed", 0),
+]
+
+
+def status(luns: list[dict[str, Any]]) -> list[str]:
+    return list(status_screen.screen(Console(), EVERYTHING, {"luns": luns}))
+
+
+def test_the_status() -> None:
+    lines = status(LUNS)
+    assert [line.split()[2] for line in lines if line.endswith(" -")] == list("fedcba")
+    assert "      n2: healthy, one path left, 1/1 paths" in lines and any(line.endswith("; 2 with one path left") for line in lines)
+
+
+def test_many_accepted_last_paths_hide_no_trouble() -> None:
+    lines = status([*(lun(f"x{n}", "healthy", 1, 1) for n in range(40)), lun("c", "degraded", 3)])
+    assert "n2: degraded 3/4 paths" in lines[-2] and "28 more with one path left" in lines[-1]
+
+
+def test_the_matrix() -> None:
+    assert matrix.screen(Console(), LUNS, {}) == [
+        "RESOURCE  STATE     n2        n1",
+        "f         failed    FAIL 0/4  2/2",
+        "e         degraded  deg 1/4*  2/2",
+        "d         healthy   1/1*      2/2",
+        "c         degraded  deg 3/4   2/2",
+        "b         unknown   ?(deg)    2/2",
+        "a         healthy   2/2       2/2",
+        "FAIL=failed, deg=degraded, ?=unknown, *=one path left, (...)=known last",
+    ]
+
+
+def test_the_problems_of_the_configuration_stand_by_kind() -> None:
+    problems = [{"severity": "warning", "code": "x", "key": f"wwid/{n}", "message": "odd"} for n in range(30)]
+    document, console = {"luns": [], "config": {"problems": problems}}, Console()
+    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 1
+    console.verbose = True
+    assert sum("odd" in line for line in status_screen.screen(console, EVERYTHING, document)) == 30

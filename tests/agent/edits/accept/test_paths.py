@@ -1,0 +1,67 @@
+"""Accepting the paths of a LUN ends each warning whose hint recommends it."""
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from agent.diagnosis.rows import judged_rows
+from agent.edits.accept.paths import accept
+from apply.health import baseline as expected
+from apply.health.baseline import Baseline
+from apply.health.collect import acceptance_of
+from store.codes.table import TABLE
+from store.health.cells import MULTIPATH_MAP
+from store.health.matrix import Expectation, Reporter, Row, Sources
+from tests.apply.health.maps.views import LEARNED, W, a_map, cell, fc, poll, view
+
+TWO = [a_map(fc("sda"), fc("sdb"))]
+NON_OPTIMIZED: dict[str, Any] = {"pri": 10}
+FAR = (fc("sda", **NON_OPTIMIZED), fc("sdb", **NON_OPTIMIZED))
+SITUATIONS: list[tuple[str, Any, dict[str, Any]]] = [
+    ("path-lost", [a_map(fc("sda"))], {}),
+    ("fewer-than-peers", TWO, {"peer_sizes": {W: (4, 4)}}),
+    ("more-than-peers", TWO, {"peer_sizes": {W: (1, 1)}}),
+    ("unlike-peer", TWO, {"peer_sizes": {W: (4,)}}),
+    ("no-optimized", [a_map(*FAR, hwhandler="1 alua")], {}),
+    ("no-optimized", [a_map(*FAR, hwhandler="1 alua")], {"learning": False}),
+    ("no-optimized", [a_map(*FAR)], {"peer_priorities": {W: 50}}),
+]
+
+
+def row_of(maps: Any, changes: dict[str, Any], baseline: Baseline) -> tuple[Row, Baseline]:
+    [derived] = poll(view(maps, **changes), baselines={W: baseline})
+    sources = Sources({"n1": {W: cell(derived)}}, {"n1": Reporter.FRESH})
+    return judged_rows(MULTIPATH_MAP, sources, {W: Expectation(frozenset({"n1"}), wanted=True)})[0], derived.baselines[W]
+
+
+async def accepted(row: Row, baseline: Baseline) -> Baseline:
+    """Accept the paths as the API does, and return the baseline after the node has read the edit."""
+    written: dict[str, Any] = {}
+
+    async def record(changes: Any, **_: Any) -> None:
+        written.update(changes)
+
+    picture: Any = SimpleNamespace(
+        rows=lambda kind: {W: row} if kind == MULTIPATH_MAP else {},
+        reporters=lambda: {"n1": Reporter.FRESH},
+        cell=lambda *_: row.nodes["n1"].cell,
+        config=SimpleNamespace(model=view([]).model, expected={}, acks={}),
+    )
+    writer: Any = SimpleNamespace(record=record)
+    await accept(picture, writer, W, ["n1"], by="n1", reason="", expires_seconds=None, dry_run=False)
+    return expected.accept(baseline, acceptance_of(written[f"ack/n1/{W}"], "a:1"), 0.0)
+
+
+@pytest.mark.anyio
+@pytest.mark.parametrize(("code", "maps", "changes"), SITUATIONS)
+async def test_accepting_ends_the_warning(code: str, maps: Any, changes: dict[str, Any]) -> None:
+    row, baseline = row_of(maps, changes, LEARNED[W])
+    assert code in [found.code for found in row.findings]
+    assert row_of(maps, changes, await accepted(row, baseline))[0].findings == ()
+
+
+def test_every_warning_of_a_map_that_recommends_accepting_is_covered() -> None:
+    recommending = {code for code, entry in TABLE.items() if "pathmesh lun accept " in entry.hint}
+    of_maps = {code for code in recommending if not code.startswith(("controller-", "namespace-"))}
+    assert of_maps == {code for code, _, _ in SITUATIONS}

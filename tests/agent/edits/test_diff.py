@@ -1,0 +1,76 @@
+"""The difference that an edit makes: whoever has the old text and the difference has the new one, and large documents take no time."""
+
+import re
+import time
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.edits import diff as module
+from agent.view.config_text_cache import Text
+from store.document import OVERRIDES, WWID_PREFIX, Document, differing
+from store.section_config import write
+
+
+def difference(before: Document, after: Document) -> str:
+    return module.difference(Text({}).of(before), Text({}).of(after), differing(before, after))
+
+
+_HUNK = re.compile(r"@@ -(\d+)(?:,(\d+))? \+(\d+)(?:,(\d+))? @@")
+
+sections = st.dictionaries(
+    st.sampled_from(["defaults", *(f"{WWID_PREFIX}3600{number}" for number in range(8))]),
+    st.dictionaries(st.sampled_from(["alias", "prio", "failback", "nodes"]), st.sampled_from(["a", "b", "c"]), max_size=4),
+)
+
+
+def patched(text: str, diff: str) -> str:
+    """What patch(1) would make of a text; every line that the difference repeats must be there."""
+    old, new, at = text.splitlines(), [], 0
+    for line in diff.splitlines()[2:]:
+        if (hunk := _HUNK.fullmatch(line)) is not None:
+            start = int(hunk[1]) - (hunk[2] != "0")
+            new += old[at:start]
+            at = start
+        elif line[0] == "+":
+            new.append(line[1:])
+        else:
+            assert old[at] == line[1:]
+            new += [line[1:]] if line[0] == " " else []
+            at += 1
+    return "".join(f"{line}\n" for line in [*new, *old[at:]])
+
+
+@given(sections, sections)
+def test_the_old_text_and_the_difference_give_the_new_one(before: Document, after: Document) -> None:
+    diff = difference(before, after)
+    assert patched(write(before), diff) == write(after)
+    assert bool(diff) == (write(before) != write(after))
+
+
+def test_both_documents_are_shown_with_what_stands_around() -> None:
+    before = {WWID_PREFIX + "3600a": {"alias": "a", "prio": "alua"}, OVERRIDES: {"text": "one\n"}}
+    after = {WWID_PREFIX + "3600a": {"alias": "b", "prio": "alua"}, OVERRIDES: {"text": "two\n"}}
+    assert difference(before, after).splitlines() == [
+        "--- config (now)",
+        "+++ config (after)",
+        "@@ -1,4 +1,4 @@",
+        " wwid: 3600a",
+        "-\talias a",
+        "+\talias b",
+        " \tprio alua",
+        " ",
+        "--- overrides (now)",
+        "+++ overrides (after)",
+        "@@ -1 +1 @@",
+        "-one",
+        "+two",
+    ]
+
+
+def test_a_change_of_every_lun_takes_no_longer_than_the_text_is_long() -> None:
+    before = {f"{WWID_PREFIX}3600{number:028x}": {"alias": f"l{number}x", "prio": "alua", "no-path-retry": "12"} for number in range(4096)}
+    after = {key: {**options, "no-path-retry": "13"} for key, options in before.items()}
+    begun = time.process_time()
+    assert difference(before, after).count("\n+\tno-path-retry 13") == 4096
+    assert time.process_time() - begun < 5, "lines of different LUNs were compared with each other"

@@ -1,0 +1,90 @@
+"""What comes up late after the host's boot, and what is lost."""
+
+import pytest
+
+from agent.loops.health.boot_grace import SlowBoot
+from apply.cells.multipath_map import no_paths
+from store.codes.entry import Code
+from store.health.cells import MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE, Cell
+
+
+def cell(state: str, *reasons: str, kind: str = STORAGE) -> Cell:
+    return Cell(kind, "x", state, tuple(map(Code, reasons)), {"missing": ["10.0.0.1:3260"]})
+
+
+@pytest.mark.parametrize(
+    "lacks",
+    [
+        cell("missing", "not-visible", kind=MULTIPATH_MAP),
+        cell("missing", "vg-lun-lost"),
+        cell("missing", "session-missing", "portal-unreachable"),
+        cell("degraded", "session-missing"),
+        cell("degraded", "proxmox-lun-degraded"),
+        cell("failed", "proxmox-lun-lost"),
+    ],
+)
+def test_what_was_never_there_is_only_late_and_what_was_there_is_lost(lacks: Cell) -> None:
+    boot = SlowBoot()
+    for before in (lacks, cell("unknown", kind=lacks.kind)):
+        [told] = boot.excuse([before], booting=True)
+    [told] = boot.excuse([lacks], booting=True)
+    assert (told.state, told.reasons, told.detail) == ("pending", ("host-starting",), lacks.detail)
+    assert boot.excuse([lacks], booting=False) == [lacks], "now it is missing"
+    there = {"path_list": [{"id": "a"}]}
+    boot.excuse([Cell(lacks.kind, "x", "healthy", (), there)], booting=True)
+    assert boot.excuse([lacks], booting=True) == [lacks]
+
+
+def a_map(*paths: str, state: str = "degraded", reasons: tuple[str, ...] = ("path-lost", "single-path"), failed: int = 0) -> Cell:
+    detail = {"path_list": [{"id": path} for path in paths], "paths": {**no_paths(), "visible": len(paths), "failed": failed}}
+    return Cell(MULTIPATH_MAP, "x", state, tuple(map(Code, reasons)), detail)
+
+
+def states(*cells: Cell) -> list[str]:
+    """How the cells of successive polls read while the host boots."""
+    boot = SlowBoot()
+    return [told.state for cell in cells for told in boot.excuse([cell], booting=True)]
+
+
+def test_paths_come_up_one_after_another() -> None:
+    whole = a_map("a", "b", state="healthy", reasons=())
+    assert states(a_map("a"), a_map("a"), whole, a_map("a")) == ["pending", "pending", "healthy", "degraded"], "b was there, and is lost"
+    assert states(a_map("a"), a_map("b")) == ["pending", "degraded"]
+
+
+def test_a_path_that_failed_is_no_late_one() -> None:
+    dead = a_map("a", "b", state="failed", reasons=("path-failed", "all-paths-failed"), failed=2)
+    assert states(dead, a_map("a", "b", failed=1), a_map("a", "b", reasons=("path-failed",), failed=1)) == [
+        "failed",
+        "degraded",
+        "degraded",
+    ]
+    assert states(a_map("a", reasons=("merged-luns",), state="failed")) == ["failed"]
+    hangs = a_map(state="failed", reasons=("path-lost", "no-paths"))
+    assert states(hangs) == ["pending"]
+    assert states(Cell(MULTIPATH_MAP, "x", "failed", hangs.reasons, hangs.detail | {"flags": ["io-hangs"]})) == ["failed"]
+    assert states(a_map("a", state="unexpected")) == ["unexpected"]
+
+
+def test_a_subsystem_whose_connections_are_not_made_yet() -> None:
+    gone = Cell(NVME_SUBSYSTEM, "nqn.x", "failed", (Code("controller-lost"), Code("all-paths-failed")), a_map().detail)
+    assert states(gone) == ["pending"]
+    there = Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), a_map("a").detail)
+    assert states(gone, there, gone) == ["pending", "healthy", "failed"]
+
+
+def test_a_namespace_is_late_only_until_it_has_been_there() -> None:
+    detail = a_map("a").detail
+    lost = Cell(NVME_SUBSYSTEM, "nqn.x", "failed", (Code("namespace-lost"),), detail | {"namespaces": []})
+    there = Cell(NVME_SUBSYSTEM, "nqn.x", "healthy", (), detail | {"namespaces": [{"nsid": 1, "wwid": "eui.1"}]})
+    assert states(lost, there, lost) == ["pending", "healthy", "failed"]
+
+
+def test_a_namespace_path_that_is_not_scanned_yet_is_late_but_an_inaccessible_one_is_not() -> None:
+    def subsystem(state: str, **paths: str) -> Cell:
+        reasons = (Code("ana-inaccessible"),) if state == "degraded" else ()
+        return Cell(NVME_SUBSYSTEM, "nqn.x", state, reasons, a_map("a", "b").detail | {"namespaces": [{"wwid": "eui.1", "paths": paths}]})
+
+    one = subsystem("degraded", a="optimized")
+    assert states(one, subsystem("healthy", a="optimized", b="optimized"), one) == ["pending", "healthy", "degraded"]
+    assert states(subsystem("degraded", a="optimized", b="inaccessible")) == ["degraded"]

@@ -1,0 +1,63 @@
+"""Whose wall clock is wrong: the one that is apart from most, else the one that was set."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.loops.health.clock_check import SETTLED_SECONDS, WallClock
+
+
+class Host:
+    """A clock that can be set, beside one that cannot."""
+
+    def __init__(self) -> None:
+        self.now, self.shift = 1000.0, 0.0
+        self.clock = WallClock(lambda: 1e9 + self.now + self.shift, lambda: self.now)
+
+    def look(self, after: float = 60.0, **ahead: float) -> str:
+        self.now += after
+        return self.clock.note(ahead)
+
+
+@pytest.mark.parametrize(
+    ("ahead", "words"),
+    [
+        ({}, ""),
+        ({"n2": 3600.0, "n3": 0.1, "n4": -0.1}, ""),
+        ({"n2": 3600.0, "n3": 0.1}, ""),
+        ({"n2": 3600.0, "n3": 3599.0}, "behind most others'"),
+        ({"n2": -3600.0, "n3": -3599.0, "n4": -40.0}, "ahead of most others'"),
+        ({"n2": -40.0}, "apart"),
+        ({"n2": 40.0, "n3": 40.0, "n4": 0.0}, "apart"),
+        ({"n2": 29.0}, ""),
+    ],
+)
+def test_most_clocks_are_right(ahead: dict[str, float], words: str) -> None:
+    note = Host().look(**ahead)
+    assert bool(note) == bool(words) and words in note
+
+
+def test_of_two_clocks_the_one_that_was_set_is_named() -> None:
+    this, other = Host(), Host()
+    assert this.look(n2=0.0) == other.look(n1=0.0) == ""
+    this.shift = 100.0
+    for _ in range(3):
+        assert "was set" in this.look(n2=-100.0) and other.look(n1=100.0) == ""
+    this.shift = 0.0
+    assert this.look(n2=0.0) == ""
+    assert this.look(n2=40.0) == "", "now it was the other"
+
+
+def test_a_clock_that_was_set_right_is_not_suspected_for_ever() -> None:
+    host = Host()
+    host.shift = 3600.0
+    assert host.look(n2=0.0) == ""
+    assert host.look(SETTLED_SECONDS + 1, n2=0.0) == ""
+    assert host.look(n2=40.0) == ""
+
+
+@given(st.dictionaries(st.sampled_from(["n2", "n3", "n4"]), st.floats(-1e6, 1e6)))
+def test_a_note_says_no_number_that_moves(ahead: dict[str, float]) -> None:
+    """Else it would be news at every look."""
+    known = [Host().look(**each) for each in ({"x": 100.0}, {"x": 9.0, "y": 0.0}, dict.fromkeys("xy", 99.0), dict.fromkeys("xy", -99.0))]
+    assert Host().look(**ahead) in known

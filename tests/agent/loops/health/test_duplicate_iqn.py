@@ -1,0 +1,41 @@
+"""Two hosts with one iSCSI initiator name."""
+
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from agent.loops.health.duplicate_iqn import Initiators
+from agent.loops.health.periodic_checks import HostChecks
+from apply.cells.node_facts import NodeFacts
+
+pytestmark = pytest.mark.anyio
+
+MASTER, OWN = "iqn.1993-08.org.debian:01:master", "iqn.1993-08.org.debian:01:own"
+
+
+def sessions(root: Path, *names: str) -> None:
+    for number, name in enumerate(names):
+        session = root / f"sys/class/iscsi_session/session{number}"
+        session.mkdir(parents=True, exist_ok=True)
+        (session / "initiatorname").write_text(f"{name}\n")
+
+
+async def test_a_name_that_another_node_has_too_is_told_by_both(tmp_path: Path) -> None:
+    facts = {"n1": NodeFacts(), "n2": NodeFacts(initiators=[MASTER]), "n3": NodeFacts()}
+    heard = [*facts]
+    picture: Any = SimpleNamespace(node_facts=facts.__getitem__, heard=lambda: heard)
+    found = Initiators("n1", picture, tmp_path)
+    checks = HostChecks([found.look], dict, lambda: None, compared=found.notes)
+    await checks.look()
+    assert (found.names, checks.notes) == ((), ()), "it has no session"
+    sessions(tmp_path, OWN, OWN)
+    await checks.look()
+    assert (found.names, checks.notes) == ((OWN,), ())
+    sessions(tmp_path, OWN, MASTER.upper())
+    await checks.look()
+    assert checks.notes == (f"same-initiator: several hosts have the iSCSI initiator name {MASTER}",)
+    heard.remove("n2")
+    await checks.look()
+    assert checks.notes == ()

@@ -1,0 +1,17 @@
+"""The ports of a host."""
+
+from pathlib import Path
+
+import pytest
+
+from agent.loops.health.hba_ports import host_ports
+from store.errors import UsageError
+
+
+def test_all_are_named_or_none(tmp_path: Path) -> None:
+    host = tmp_path / "class/fc_host/host3"
+    host.mkdir(parents=True)
+    with pytest.raises(UsageError, match="host3/port_name"):
+        host_ports(tmp_path)
+    (host / "port_name").write_text("0x2100000e1e000101\n")
+    assert {"0x2100000e1e000101", "127.0.0.1"} <= host_ports(tmp_path)

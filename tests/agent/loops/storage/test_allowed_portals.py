@@ -1,0 +1,202 @@
+"""At which portals a node logs in: by who signed the edit, by what it had before, and by what people allow."""
+
+import asyncio
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from click.testing import CliRunner
+
+from agent.cli.root import root
+from agent.edits.writer import Expected, Refused, Writer
+from agent.loops.storage import allowed_portals
+from agent.loops.storage.allowed_portals import AllowedPortals
+from agent.loops.storage.iscsi_logins import IscsiLogins
+from agent.settings.file import check
+from agent.statedir.bootstrap import init
+from agent.view.config_view import ConfigView
+from apply.config.expected_portals import target_of
+from apply.config.login_portals import PORTAL_PREFIX, Allowed
+from scripts.cluster.planting import planting
+from store.errors import PathmeshError, UnavailableError
+from store.kv import MemoryRecords
+from store.replica.auth.members import Role
+from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
+
+IQN = "iqn.2001-05.com.example:a"
+ONE, TWO, THREE = (f"127.0.0.{number}:3260" for number in (1, 2, 3))
+
+
+def storage(*portals: str, **more: str) -> dict[str, Any]:
+    return {"storage/tgt": {"type": "iscsi", "target": IQN, "portals": ",".join(portals), "login": "yes", **more}}
+
+
+class Site:
+    """An admin and an editor; what is allowed is asked on the admin, which has `whole` knowledge or not."""
+
+    def __init__(self, cluster: Any) -> None:
+        self.cluster, self.records, self.whole = cluster, MemoryRecords(), True
+        self.start()
+
+    def start(self) -> None:
+        node = self.cluster["admin"]
+        self.portals = AllowedPortals((), self.records, node.picture, node.engine, self)  # type: ignore[arg-type]
+
+    def held(self) -> None:
+        return None
+
+    async def suffices(self, _: object) -> bool:
+        return self.whole
+
+    async def write(self, name: str, changes: Any) -> Any:
+        node = self.cluster[name]
+        written = await Writer(node.engine, node.runner, node.picture, self.portals.known).change(changes, Expected())
+        await self.cluster.converged()
+        return written.warnings
+
+    async def allowed(self) -> list[str]:
+        found = await self.portals.current()
+        return [portal for portal in (ONE, TWO, THREE) if portal in found]
+
+
+@pytest.fixture
+async def site(memory_cluster: Any) -> Site:
+    return Site(memory_cluster("admin", "editor", roles={"editor": Role.EDITOR}))
+
+
+@pytest.mark.anyio
+async def test_only_an_editors_new_portal_waits(site: Site) -> None:
+    assert await site.allowed() == []
+    assert not await site.write("admin", storage(ONE))
+    assert await site.allowed() == [ONE]
+    [told] = await site.write("editor", storage(ONE, TWO))
+    assert f"admin, editor will not log in at {TWO} " in told.message and f"`pathmesh storage allow {TWO}`" in told.hint
+    with pytest.raises(PathmeshError):
+        await site.cluster["editor"].writer.record({PORTAL_PREFIX + TWO: {"login": "yes"}})
+    assert await site.allowed() == [ONE]
+    site.start()
+    assert await site.allowed() == [ONE]
+
+
+@pytest.mark.anyio
+async def test_an_admins_edit_counts_though_it_was_replaced_and_collected(site: Site) -> None:
+    await site.allowed()
+    await site.write("admin", storage(ONE))
+    await site.write("editor", storage(ONE, TWO))
+    assert await site.allowed() == [ONE]
+    await site.write("admin", {"storage/other": storage(THREE)["storage/tgt"]})
+    replica = site.cluster["admin"].engine.replica
+    replica.collected(replica.collect(dict(replica.fold.clock)))
+    site.start()
+    assert await site.allowed() == [ONE, THREE]
+
+
+@pytest.mark.anyio
+async def test_an_upgrade_takes_no_portal_away(site: Site) -> None:
+    site.whole = False
+    await site.write("editor", storage(ONE))
+    assert await site.allowed() == [ONE], "no peer is needed for what is stored"
+    await site.write("editor", storage(ONE, TWO))
+    site.start()
+    assert await site.allowed() == [ONE]
+    site.whole = True
+    assert await site.allowed() == [ONE, TWO]
+    await site.write("editor", storage(ONE, TWO, THREE))
+    site.start()
+    assert await site.allowed() == [ONE, TWO]
+
+
+@pytest.mark.anyio
+async def test_an_admin_allows_nothing_in_passing(site: Site) -> None:
+    await site.allowed()
+    await site.write("editor", storage(ONE))
+    with pytest.raises(Refused, match=ONE):
+        await site.write("admin", storage(ONE, nodes="admin"))
+    await site.write("admin", storage(ONE, disable="1"))
+    await site.write("admin", storage(ONE, login="no"))
+    assert await site.allowed() == []
+
+
+@pytest.mark.anyio
+async def test_the_note_is_bounded_and_waits_for_room(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def full(*_: object) -> None:
+        raise UnavailableError("the disk is full", code="disk-full")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(site.records, "change", full)
+        await site.write("admin", storage(ONE))
+        await site.write("admin", storage(TWO))
+        assert await site.allowed() == [ONE, TWO]
+    monkeypatch.setattr(allowed_portals, "limit", lambda _: 1)
+    assert await site.allowed() == [TWO]
+    assert await site.records.load("iscsi.portals") == {"started": b"", "whole": b"", TWO: b""}
+
+
+@pytest.mark.anyio
+async def test_a_removal_names_what_stays(site: Site) -> None:
+    await site.write("admin", storage(ONE, TWO, nodes="editor") | {"storage/other": storage(TWO)["storage/tgt"]})
+    [told] = await site.write("admin", {"storage/tgt": None})
+    assert told.code == "sessions-stay" and told.message.endswith(f"{IQN} at {ONE} stay on editor")
+    assert f"iscsiadm -m node -T {IQN} -p {ONE} --logout" in told.hint and "-o delete" in told.hint
+
+
+def test_doctor_names_the_command_that_allows_it(tmp_path: Path, settings_in: Any, live_node: Any) -> None:
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+    with live_node(settings) as node:
+        node.run(node.node.host.portals.current())
+
+    async def plant() -> None:
+        async with planting(settings, 1_700_000_000.0) as planted:
+            planted.join("n2", Role.EDITOR)
+            planted.write({"n2": storage(ONE)})
+
+    def allowed_after(*words: str, status: int = 0) -> bool:
+        result = CliRunner().invoke(root, ["--socket", str(settings.api.socket), "storage", *words])
+        assert result.exit_code == status, result.output
+        return ONE in node.run(node.node.host.portals.current())
+
+    asyncio.run(plant())
+    with live_node(settings) as node:
+        tgt = node.call(lambda: node.node.picture.config.model.storages["tgt"])
+        node.observe(IscsiLogins(asyncio.Event(), float).cell(tgt, target_of(tgt), {}, 1.0))
+        [found] = [each for each in node.get("/v1/doctor")["findings"] if each["code"] == "portal-not-allowed"]
+        assert found["nodes"] == ["n1"] and f"pathmesh storage allow {ONE}" in found["hint"]
+        assert not allowed_after("allow", ONE, "--dry-run")
+        assert not allowed_after("allow", ONE, "array.example", status=1)
+        assert not allowed_after("set", "tgt", "nodes=n1", status=1)
+        assert allowed_after("allow", "127.0.0.1", "::1")
+        assert allowed_after("set", "tgt", "nodes=n1")
+        assert not allowed_after("allow", "--revoke", ONE)
+        assert not allowed_after("set", "tgt", "nodes=n1,n2")
+        assert PORTAL_PREFIX + ONE in str(node.get("/v1/history"))
+
+
+def test_the_networks_of_the_settings_go_first(tmp_path: Path) -> None:
+    file = tmp_path / "pathmesh.toml"
+    file.write_text('[multipath]\niscsi_portals = ["127.0.0.0/31", "::1"]\n')
+    allowed = Allowed(check(file)[0].multipath.iscsi_portals, {ONE: False})
+    assert [portal in allowed for portal in (ONE, "[::1]:860", TWO)] == [True, True, False]
+    for wrong in ('"127.0.0.1"', "[5]", '["127.0.0.1/8"]', f'["{ONE}"]'):
+        file.write_text(f"[multipath]\niscsi_portals = {wrong}\n")
+        assert [fault.key for fault in check(file)[1]] == ["multipath.iscsi_portals"]
+
+
+@pytest.mark.anyio
+async def test_a_portal_goes_with_the_edit_that_named_it_once_its_fall_is_confirmed(story):
+    s = story(t="admin")
+    replica = s.replica()
+
+    async def nothing(*_):
+        return False
+
+    picture = SimpleNamespace(ready=nothing, config=ConfigView(replica.fold, (), {}))
+    portals = AllowedPortals(
+        (), MemoryRecords(), picture, SimpleNamespace(replica=replica), SimpleNamespace(held=lambda: None, suffices=nothing)
+    )
+    named, evicted = s.write("t", storage(ONE)), s.end("f", "t")
+    for signed, allowed in ((named, True), (evicted, True), (s.write("f", {CONFIRMED_KEY: CONFIRMED}, named, evicted), False)):
+        replica.commit(signed)
+        picture.config = ConfigView(replica.fold, (), {})
+        assert (ONE in await portals.current()) is allowed

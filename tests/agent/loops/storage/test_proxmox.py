@@ -1,0 +1,146 @@
+"""What a node tells of Proxmox VE's storages: with the LUNs that it remembers, and those on which other nodes have them."""
+
+from collections.abc import Mapping
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import msgspec
+import pytest
+
+from agent.loops.storage.proxmox import ProxmoxLoop
+from apply.cells.storage import ProxmoxStorages
+from apply.config.expected_nodes import Consumer, ProxmoxNodes, expected_nodes
+from apply.config.model import build
+from apply.syntax.storage_cfg import ProxmoxStorage
+from apply.volumes.vg_health import Known
+from apply.volumes.vg_report import Device, Report, VolumeGroup
+from store.health.cells import MULTIPATH_MAP, NODE_FACTS, PROXMOX_STORAGES, STORAGE, Cell
+from store.kv import MemoryRecords
+from store.limits import limit
+
+pytestmark = pytest.mark.anyio
+
+A = "3624a9370e92ace0b12e941bf000cb4d5"
+MAP = Cell(MULTIPATH_MAP, A, "healthy")
+FACTS = Cell(NODE_FACTS, "node", "healthy", (), {"notes": ["x"]})
+SHARED = ProxmoxStorage("lvm", "vm", vgname="vg", shared=True)
+OWN = ProxmoxStorage("lvmthin", "vm", vgname="vg")
+ON_A = Known(Report((Device("/dev/a", "253:0", "map", A, True, True, False, "vg", "g", "p"),), (VolumeGroup("vg", "g", 9, 9, 0, 1),)))
+NOWHERE = Known(Report((Device("/dev/a", "253:0", "map", A),)))
+
+
+class Rig:
+    def __init__(self, *storages: ProxmoxStorage, root: Path = Path("/nowhere")) -> None:
+        self.cfg = SimpleNamespace(storages=storages, old=False)
+        self.host = SimpleNamespace(known=ON_A, targets=frozenset(), numbers={"253:0": A}, old=False)
+        self.elsewhere: dict[str, list[str]] = {}
+        proxmox = SimpleNamespace(nodes_of=lambda name: self.elsewhere)
+        self.picture = SimpleNamespace(config=SimpleNamespace(model=build({f"wwid/{A}": {}}, {})), proxmox=proxmox)
+        self.records, self.root = MemoryRecords(), root
+        self.loop = self.started()
+
+    def started(self) -> ProxmoxLoop:
+        given: Any = (self.cfg, self.host, self.picture)
+        return ProxmoxLoop("n1", *given, self.records, root=self.root)
+
+    def told(self) -> Mapping[str, Cell]:
+        return {cell.kind: cell for cell in self.loop.cells([MAP, FACTS])}
+
+    def state(self) -> str | None:
+        return self.told()[STORAGE].state if STORAGE in self.told() else None
+
+
+async def test_a_host_without_any_tells_what_it_told() -> None:
+    assert Rig().loop.cells([MAP, FACTS]) == [MAP, FACTS]
+
+
+async def test_what_was_there_once_is_missed_also_after_a_restart() -> None:
+    rig = Rig(OWN)
+    assert rig.state() == "healthy"
+    assert rig.told()[PROXMOX_STORAGES].detail == {"storages": {"proxmox:vm": {"type": "lvmthin", "luns": [A], "nodes": []}}}
+    await rig.loop.look()
+    rig.host.known = NOWHERE
+    assert rig.state() == "missing"
+    rig.loop = rig.started()
+    assert rig.state() is None
+    await rig.loop.recall()
+    assert rig.state() == "missing"
+
+
+async def test_only_of_what_is_shared_another_node_tells_where_it_should_be() -> None:
+    for storage, state in ((SHARED, "missing"), (OWN, None)):
+        rig = Rig(storage)
+        rig.host.known = NOWHERE
+        rig.elsewhere = {"n1": [A]}
+        assert rig.state() is None, "its own word is no other node's"
+        rig.elsewhere = {"n2": [A]}
+        assert rig.state() == state
+
+
+@pytest.mark.parametrize(("shared", "nodes"), [(True, ["n1", "n2"]), (False, ["n1"])])
+async def test_only_a_shared_storage_needs_its_luns_on_its_other_nodes(shared: bool, nodes: list[str]) -> None:
+    rig = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared, nodes=frozenset({"N1", "n2"})))
+    assert rig.told()[PROXMOX_STORAGES].detail["storages"]["proxmox:vm"]["nodes"] == nodes
+    rig.loop, rig.host.known, rig.elsewhere = rig.started(), NOWHERE, {"n2": [A]}
+    assert rig.state() == ("missing" if shared else None)
+
+
+@pytest.mark.parametrize(("shared", "nodes"), [(True, {"n1", "n2"}), (False, {"n1"})])
+async def test_without_a_nodes_line_only_a_shared_storage_needs_its_luns_on_all_nodes(shared: bool, nodes: set[str]) -> None:
+    cell = Rig(ProxmoxStorage("lvm", "vm", vgname="vg", shared=shared)).told()[PROXMOX_STORAGES]
+    named = cell.read(ProxmoxStorages).storages["proxmox:vm"].nodes
+    users = {A: {Consumer("proxmox:vm", "lvm", ""): ProxmoxNodes(frozenset({"n1"}), None if named is None else frozenset(named))}}
+    model = build({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}}, {})
+    assert expected_nodes(model, ["n1", "n2"], proxmox=users)[0][A].nodes == nodes
+
+
+@pytest.mark.parametrize(("learned_paths", "state"), [([], "healthy"), (["fc:1:2"], "missing")])
+async def test_an_own_pool_forgets_the_lun_of_another_node_unless_it_was_here(tmp_path: Path, learned_paths: list[str], state: str) -> None:
+    other = "3600a098038314353763f505349676e35"
+    rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank", nodes=frozenset({"n1", "n2"})), root=tmp_path)
+    rig.picture.config.model = build({f"wwid/{A}": {}, f"wwid/{other}": {}}, {})
+    (tmp_path / "run/udev/data").mkdir(parents=True)
+    (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
+    await rig.records.change("proxmox", {"luns": msgspec.json.encode({"proxmox:tank": [A, other]})})
+    rig.elsewhere = {"n2": [A, other]}
+    await rig.loop.recall()
+    await rig.loop.look()
+    cells = rig.loop.cells([MAP, Cell(MULTIPATH_MAP, other, "missing", (), {"baseline": learned_paths})])
+    assert [cell.state for cell in cells if cell.kind == STORAGE] == [state]
+
+
+async def test_a_lun_that_was_given_to_other_nodes_is_not_missed() -> None:
+    rig = Rig(SHARED)
+    rig.host.known, rig.elsewhere = NOWHERE, {"n2": [A]}
+    for nodes, state in (("n2", None), ("n1,n2", "missing")):
+        rig.picture.config.model = build({f"wwid/{A}": {"nodes": nodes}}, {})
+        assert rig.state() == state
+
+
+async def test_an_old_reading_is_said_to_be_old() -> None:
+    rig = Rig(SHARED)
+    rig.cfg.old = True
+    assert rig.told()[NODE_FACTS].detail["notes"] == ["x", "storage-cfg-old"] and rig.state() == "healthy"
+
+
+async def test_a_host_that_cannot_be_looked_at_is_not_healthy() -> None:
+    rig = Rig(SHARED)
+    rig.host.old = True
+    assert rig.state() == "unknown"
+
+
+async def test_pools_are_found_by_their_labels(tmp_path: Path) -> None:
+    rig = Rig(ProxmoxStorage("zfspool", "tank", pool="tank/vm"), root=tmp_path)
+    (tmp_path / "run/udev/data").mkdir(parents=True)
+    (tmp_path / "run/udev/data/b253:0").write_text("E:ID_FS_TYPE=zfs_member\nE:ID_FS_LABEL=tank\n")
+    assert rig.state() is None
+    await rig.loop.look()
+    assert rig.state() == "healthy"
+
+
+async def test_what_is_told_fits_into_a_cell() -> None:
+    nodes = frozenset(f"{'n' * 50}{number}" for number in range(30))
+    rig = Rig(*(ProxmoxStorage("lvm", f"vm{number}", vgname="vg", shared=True, nodes=nodes | {"n1"}) for number in range(200)))
+    cell = rig.told()[PROXMOX_STORAGES]
+    assert 20 < len(cell.detail["storages"]) < 200 and len(msgspec.msgpack.encode(cell)) < limit("cell_bytes")

@@ -1,0 +1,40 @@
+"""A configuration that was replaced is freed at once, also where applying fails: the collector counts objects, not their size."""
+
+import gc
+import weakref
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agent.statedir.bootstrap import init
+from scripts.cluster.nodes import wait_for
+
+WWID = "360014050000000100004000800000000"
+
+
+@pytest.fixture
+def no_collector() -> Iterator[None]:
+    gc.disable()
+    yield
+    gc.enable()
+
+
+@pytest.mark.usefixtures("no_collector")
+@pytest.mark.parametrize("host", ["no-tools", "daemon-down", "works"])
+def test_replaced_configurations_are_freed(tmp_path: Path, settings_in: Any, live_node: Any, host: str) -> None:
+    settings = settings_in(tmp_path)
+    init(settings, "n1", "san")
+    if host == "daemon-down":
+        settings.multipath.program.touch(0o755)
+    views = []
+    with live_node(settings, host=True, luns=(WWID,) if host == "works" else ()) as node:
+        for number in range(8):
+            change = {"key": f"wwid/{WWID}", "set": {"alias": f"lun-{number}", "nodes": "n1"}}
+            assert node.write("POST", "/v1/config/edits", {"changes": [change]}).status == 200
+            wanted = node.call(lambda: node.node.picture.config.apply_digest)
+            wait_for("it is tried", lambda wanted=wanted: (told := node.apply()).get("desired") == wanted and told["state"] != "pending")
+            views.append(node.call(lambda: weakref.ref(node.node.picture.config)))
+        assert node.apply()["state"] == ("in-sync" if host == "works" else "failed")
+        assert [view() for view in views[:5]] == [None] * 5

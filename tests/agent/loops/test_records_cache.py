@@ -1,0 +1,71 @@
+"""What is held of records, and what is written of the sections in effect, is what the disk would say: also after a write that failed."""
+
+import asyncio
+import contextlib
+from collections.abc import Iterable, Mapping
+from types import SimpleNamespace
+from typing import Any
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agent.loops.last_applied import SectionsInEffect
+from agent.loops.records_cache import HeldRecords
+from store.kv import MemoryRecords
+
+NAMES = st.sampled_from("abc")
+FAILS = st.sampled_from(["", "", "before", "after"])
+
+
+class Disk(MemoryRecords):
+    fails = ""
+
+    async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
+        if self.fails != "before":
+            await super().change(kind, put, delete)
+        if self.fails:
+            raise OSError
+
+
+@given(st.lists(st.tuples(st.dictionaries(NAMES, st.binary(max_size=1)), st.sets(NAMES), FAILS), max_size=6))
+def test_held_records(changes: list[Any]) -> None:
+    async def run() -> None:
+        disk = Disk()
+        held = HeldRecords(disk)
+        for put, gone, disk.fails in changes:
+            (await held.load("k")).clear()
+            with contextlib.suppress(OSError):
+                await held.change("k", put, iter(gone))
+            assert await held.load("k") == await disk.load("k")
+
+    asyncio.run(run())
+
+
+@given(st.lists(st.tuples(st.dictionaries(NAMES, st.tuples(NAMES, st.integers(0, 1))), FAILS), max_size=6))
+def test_sections_in_effect(steps: list[Any]) -> None:
+    async def run() -> None:
+        disk = Disk()
+        noting = SectionsInEffect(disk)
+        for sections, disk.fails in steps:
+            config: Any = SimpleNamespace(
+                document={key: {"comment": text} for key, (text, _) in sections.items()},
+                order={key: (rank, b"") for key, (_, rank) in sections.items()},
+                apply_digest=str(sections),
+            )
+            await SectionsInEffect(anew := Disk()).note(config)
+            with contextlib.suppress(OSError):
+                await noting.note(config)
+                assert await disk.load("in-effect") == await anew.load("in-effect")
+
+    asyncio.run(run())
+
+
+def test_what_the_disk_has_is_not_written_again() -> None:
+    async def run() -> None:
+        held = HeldRecords(disk := Disk())
+        await held.load("k")
+        await held.change("k", {"a": b"1"})
+        disk.fails = "before"
+        await held.change("k", {"a": b"1"}, ["b"])
+
+    asyncio.run(run())

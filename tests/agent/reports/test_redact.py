@@ -1,0 +1,23 @@
+"""Reservation keys in the texts of a dump."""
+
+import msgspec
+import pytest
+
+from agent.reports.redact import without_keys
+
+
+@pytest.mark.parametrize("key", ["0x1", "0XFEED", "123abc"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "\treservation_key\tKEY\n\tuid 0x5\n",
+        'reservation_key  "KEY:aptpl"',
+        "reservation-key=KEY",
+        "reservation_key of '3624a9370e92ace0b12e941bf000cb4d5' is 'KEY', not 'KEY'",
+        "reservation-key file",
+        "reservation-key is the same on 3 nodes \\",
+    ],
+)
+def test_the_key_goes_and_nothing_else(text: str, key: str) -> None:
+    document = msgspec.json.encode([text.replace("KEY", key), "0x7"])
+    assert msgspec.json.decode(without_keys(document)) == [text.replace("KEY", "(hidden)"), "0x7"]

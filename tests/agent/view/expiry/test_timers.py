@@ -1,0 +1,127 @@
+"""What expires lasts for its length on every node, whatever clocks say and whatever is restarted."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Any
+
+import pytest
+
+from agent.view.expiry import timers
+from agent.view.expiry.maintenance import PREFIX, maintenance_value
+from agent.view.expiry.persistent_clock import Reading
+from agent.view.expiry.timers import KIND, Terms
+from gossip.engine import Engine
+from gossip.events import Publish
+from store.errors import UnavailableError
+from store.kv import MemoryRecords
+
+pytestmark = pytest.mark.anyio
+KEY = PREFIX + "n1"
+DAY = 86_400
+
+
+class Host:
+    """A node with clocks that are set by hand, and records that outlive its agent."""
+
+    def __init__(self, node: Any) -> None:
+        self.node = node
+        self.boot, self.steady, self.wall = "first", 500.0, 1_700_000_000.0
+        self.records = MemoryRecords()
+
+    @asynccontextmanager
+    async def agent(self) -> AsyncIterator[None]:
+        self.node.picture.terms = Terms(self.node.engine, lambda: Reading(self.boot, self.steady, self.wall))
+        async with self.node.picture.terms.kept(self.records):
+            yield
+
+    def passes(self, seconds: float) -> None:
+        self.steady += seconds
+        self.wall += seconds
+
+    async def write(self, ahead: float) -> None:
+        """A hundred seconds, by an author whose clock is so far ahead."""
+        self.value = maintenance_value("", self.wall + ahead, self.wall + ahead + 100)
+        await self.node.writer.record({KEY: self.value})
+
+    @property
+    def left(self) -> float:
+        return float(self.node.picture.terms.here(KEY, self.value).expires - self.wall)
+
+
+@pytest.fixture
+async def host(memory_cluster: Any) -> Host:
+    return Host(memory_cluster("n1")["n1"])
+
+
+@pytest.mark.parametrize("ahead", [-DAY, 0, DAY])
+@pytest.mark.parametrize("step", [-DAY, 0, DAY])
+async def test_no_clock_and_no_restart_changes_the_length(host: Host, ahead: int, step: int) -> None:
+    async with host.agent():
+        await host.write(ahead)
+        host.passes(30)
+        host.wall += step
+        assert host.left == 70
+    host.passes(30)
+    host.wall += step
+    async with host.agent():
+        assert host.left == 40
+
+
+@pytest.mark.parametrize(("ran", "off", "left"), [(30, 50, 20), (30, -DAY, 70), (101, -DAY, -1)])
+async def test_time_switched_off_counts_and_none_comes_back(host: Host, ran: int, off: int, left: int) -> None:
+    async with host.agent():
+        await host.write(DAY)
+        host.passes(ran)
+    host.boot, host.steady, host.wall = "second", 5.0, host.wall + off
+    async with host.agent():
+        assert host.left == left
+
+
+@pytest.mark.parametrize(("ahead", "left"), [(-DAY, 100 - DAY), (-30, 70), (DAY, 100)])
+@pytest.mark.parametrize("notes", [{}, {"time": b"\xc1", KEY: b"?"}])
+async def test_what_is_found_without_a_note_does_not_begin_anew(host: Host, ahead: int, left: int, notes: dict[str, bytes]) -> None:
+    await host.write(ahead)
+    await host.records.change(KIND, notes)
+    async with host.agent():
+        assert host.left == left
+
+
+async def test_nor_does_what_a_new_node_is_given(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    member = Engine.member
+    monkeypatch.setattr(Engine, "member", None)
+    async with host.agent():
+        monkeypatch.setattr(Engine, "member", member)
+        await host.write(-DAY)
+        assert host.left < 0
+        host.node.picture.news(Publish(settled=True))
+        await host.write(-2 * DAY)
+        assert host.left == 100
+
+
+async def test_only_another_term_begins_anew_and_notes_go_with_their_key(host: Host) -> None:
+    async with host.agent():
+        await host.write(0)
+        host.passes(30)
+        await host.node.writer.record({KEY: host.value})
+        assert host.left == 70
+        await host.write(0)
+        assert host.left == 100
+    async with host.agent():
+        await host.node.writer.record({KEY: None})
+    assert KEY not in await host.records.load(KIND)
+
+
+async def test_it_is_written_down_before_any_stop_and_again_if_that_fails(
+    host: Host, eventually: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tried = []
+
+    async def full(_kind: str, put: dict[str, bytes], _gone: Any) -> None:
+        tried.append(KEY in put)
+        monkeypatch.setattr(timers, "MARK_SECONDS", 0.01)
+        raise UnavailableError("the disk is full", code="disk-full")
+
+    monkeypatch.setattr(host.records, "change", full)
+    async with host.agent():
+        await host.write(0)
+        await eventually("it was tried twice", lambda: tried[:2] == [True, True])

@@ -1,0 +1,69 @@
+"""Proxmox VE's storages: from what nodes tell to the LUNs' expected nodes, the rows of the matrix, and what is said of them."""
+
+from typing import Any
+
+import pytest
+
+from agent.view.proxmox_storages import ProxmoxTold
+from apply.config.expected_nodes import Consumer, ProxmoxNodes
+from store.health.cells import MULTIPATH_MAP, PROXMOX_STORAGES, STORAGE, Cell
+
+pytestmark = pytest.mark.anyio
+
+A = "3624a9370e92ace0b12e941bf000cb4d5"
+VM = "proxmox:vmdata"
+
+
+def told(nodes: list[str] | None = None, **storages: list[str]) -> Cell:
+    found = {f"proxmox:{name}": {"type": "lvm", "luns": luns, "nodes": nodes} for name, luns in storages.items()}
+    return Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": found})
+
+
+def fares(state: str, *reasons: Any) -> Cell:
+    return Cell(STORAGE, VM, state, reasons, {"type": "lvm", "vg": "vmdata", "luns": [A] if reasons else [], "aliases": {A: "vmpool"}})
+
+
+async def heard(cluster: Any, eventually: Any, name: str, at: str, *cells: Cell) -> None:
+    """Let one node report its health, and wait until another one has it."""
+    cluster[name].runner.observe(cells)
+
+    def arrived() -> bool:
+        cluster[name].tick()
+        stream = cluster[at].engine.exchange.streams.get(name)
+        return (
+            stream is not None and [c for c in cells if stream.entries.get(c.key) is None or stream.entries[c.key].cell.whole() != c] == []
+        )
+
+    await eventually(f"{at} hears {name}", arrived)
+
+
+async def test_luns_and_rows_follow_what_nodes_tell(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2", "n3")
+    node = cluster["n1"]
+    await node.runner.submit({f"wwid/{A}": {}, "storage/san": {"type": "multipath"}})
+    assert node.picture.config.expected[A].source == "fallback"
+    await heard(cluster, eventually, "n2", "n1", told(["n1", "n2"], vmdata=[A]), fares("healthy"))
+    await eventually("the LUN's nodes follow", lambda: node.picture.config.expected[A].nodes == {"n1", "n2"})
+    node.runner.observe([told(["n1", "n2"], vmdata=[A]), fares("missing", "proxmox-missing")])
+    await eventually("n1 tells of it too", lambda: node.picture.proxmox.nodes_of(VM).keys() == {"n1", "n2"})
+    expected = node.picture.config.expected[A]
+    assert (expected.source, expected.consumers) == ("proxmox", (Consumer(VM, "lvm", ""),))
+    assert node.picture.rows(MULTIPATH_MAP)[A].nodes.keys() == {"n1", "n2"}
+    assert node.writer.hosts.at_present().proxmox_storages() == node.writer.hosts.proxmox_storages() == {A: {"vmdata"}}
+    row = node.picture.rows(STORAGE)[VM]
+    [found] = row.findings
+    assert (row.state, found.code, found.nodes) == ("partial", "proxmox-missing", ("n1",))
+    assert "vmpool" in found.message and "`pvesm status --storage vmdata`" in found.hint
+    await node.runner.submit({f"wwid/{A}": {"nodes": "n3"}})
+    assert node.picture.config.expected[A].source == "explicit"
+
+
+async def test_only_what_says_something_else_moves_anything(memory_cluster: Any, eventually: Any) -> None:
+    cluster = memory_cluster("n1", "n2")
+    streams, found = cluster["n1"].engine.exchange.streams, ProxmoxTold()
+    assert not found.look(streams) and found.users == {}
+    await heard(cluster, eventually, "n2", "n1", told(vmdata=[A]))
+    assert found.look(streams) and found.users == {A: {Consumer(VM, "lvm", ""): ProxmoxNodes(frozenset({"n2"}))}}
+    assert not found.look(streams) and found.nodes_of(VM) == {"n2": [A]}
+    cluster["n1"].runner.observe([Cell(PROXMOX_STORAGES, "storages", "healthy", (), {"storages": {VM: 5, "x": {"luns": "y"}}})])
+    assert found.look(streams) and found.nodes_of(VM) == {"n2": [A]}, "what another version says in another form is left out"
