@@ -21,9 +21,9 @@ from hypothesis import HealthCheck, settings
 
 import apply.files.header
 import apply.files.render
-from scripts.hostlab import dropin
+from scripts.hostlab.checks import dropin
+from scripts.hostlab.checks.rendered_files import objections
 from scripts.hostlab.errors import LabError
-from scripts.hostlab.rendered import objections
 from store.document import Options
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role, ended_value, member_value

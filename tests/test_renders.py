@@ -59,7 +59,7 @@ def test_an_objection_names_the_test(fresh: Any) -> None:
 
 
 def test_a_parser_that_is_not_there_is_told_and_is_an_error_where_it_has_to_be(fresh: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("scripts.hostlab.dropin.why_not", lambda: "it is not there")
+    monkeypatch.setattr("scripts.hostlab.checks.dropin.why_not", lambda: "it is not there")
     for required, faults in (("", []), ("1", ["it is not there"])):
         monkeypatch.setenv("PATHMESH_REQUIRE_LAB", required)
         collector = type(fresh)()

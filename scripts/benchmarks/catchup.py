@@ -2,8 +2,8 @@
 
 import time
 
-from scripts.benchmarks.rig import PATIENCE_SECONDS, hostless, say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, hostless, say
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, wait_for
 
 KEYS = 1_000

@@ -6,10 +6,10 @@ import os
 import time
 from statistics import median
 
-from scripts.benchmarks.etcd import etcd_cluster
 from scripts.benchmarks.limit import Limit
-from scripts.benchmarks.rig import Traces, Wire, hostless, say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.etcd import etcd_cluster
+from scripts.benchmarks.support.harness import Traces, Wire, hostless, say
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster
 
 NODES = 8

@@ -3,8 +3,8 @@
 import random
 import time
 
-from scripts.benchmarks.rig import PATIENCE_SECONDS, Entry, Traces, scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Entry, Traces, scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, running, wait_for
 from scripts.cluster.sample import device, write_luns
 from scripts.cluster.scenario import load_sample

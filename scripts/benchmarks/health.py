@@ -11,8 +11,8 @@ from statistics import median
 import msgspec
 
 from scripts.benchmarks.limit import Limit
-from scripts.benchmarks.rig import PATIENCE_SECONDS, CpuMeter, Entry, Traces, say, scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, CpuMeter, Entry, Traces, say, scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 from store.database.sqlite import FILE_NAME
 from store.health.storage_format import decode_stream

@@ -2,8 +2,8 @@
 
 import time
 
-from scripts.benchmarks.rig import CpuMeter, Traces, hostless, rss_mb, say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import CpuMeter, Traces, hostless, rss_mb, say
+from scripts.benchmarks.support.table import Judged, Row, Target
 
 NODES = 8
 SETTLE_MS = 6_000

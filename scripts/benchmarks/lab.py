@@ -8,13 +8,13 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from scripts.benchmarks.rig import say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import say
+from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.hostlab.checks.fault_latency import Spread, Stopwatch
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import running
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import lun
-from scripts.hostlab.timing import Spread, Stopwatch
 
 NODES = 3
 LUN = lun(1)

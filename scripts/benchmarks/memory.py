@@ -25,9 +25,9 @@ from gossip.state import Identity
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Digest
 from gossip.wire.transport import MessageReceived, PeerUp
-from scripts.benchmarks.rig import rss_mb, say
-from scripts.benchmarks.table import Judged, Row, Target
-from scripts.simulation.world import forge
+from scripts.benchmarks.support.harness import rss_mb, say
+from scripts.benchmarks.support.table import Judged, Row, Target
+from scripts.simulation.world import fake_keys
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.matrix import Expectation, Reporter, Sources
 from store.health.streams import Merge, OwnStream
@@ -117,9 +117,9 @@ def _holder(names: list[str]) -> Iterator[Connection]:
 
 def _hold(pipe: Connection, names: list[str]) -> None:
     """The process: it takes messages as they come, the first node's as its own; then says what it has grown by, twice."""
-    registry = Registry({name: forge.member(name) for name in names})
-    own = OwnStream(names[0], forge.actor(f"{names[0]}/0"), 1, partial(forge.sign, forge.member(names[0]).signing_key), 0)
-    exchange = Exchange(own, {}, forge.verify, Counter())
+    registry = Registry({name: fake_keys.member(name) for name in names})
+    own = OwnStream(names[0], fake_keys.actor(f"{names[0]}/0"), 1, partial(fake_keys.sign, fake_keys.member(names[0]).signing_key), 0)
+    exchange = Exchange(own, {}, fake_keys.verify, Counter())
     before = rss_mb(os.getpid())
     while (frames := pipe.recv()) is not None:
         message = codec.decode(*frames)
@@ -145,8 +145,8 @@ def _hold(pipe: Connection, names: list[str]) -> None:
 
 def _told(name: str, number: int) -> list[tuple[bytes, bytes]]:
     """A node's health as it is sent: one message or more."""
-    member = forge.member(name)
-    own = OwnStream(name, member.actor, 1, partial(forge.sign, member.signing_key), 0)
+    member = fake_keys.member(name)
+    own = OwnStream(name, member.actor, 1, partial(fake_keys.sign, member.signing_key), 0)
     own.report(_cells(name, number), 0)
     return [codec.encode(Delta(health=(part,))) for part in split(own.stream.delta(None, 0), own.stream.entries)]
 
@@ -206,8 +206,8 @@ def _wwid(lun: int) -> str:
 
 def digest_sizes(edits: Sequence[int]) -> list[int]:
     """Bytes of a full digest after each of these numbers of edits, by the same authors on the same keys."""
-    members = [forge.member(f"n{number}") for number in range(1, AUTHORS + 1)]
-    replica = Replica(forge.CLUSTER, forge.verify, forge.founding_log(members))
+    members = [fake_keys.member(f"n{number}") for number in range(1, AUTHORS + 1)]
+    replica = Replica(fake_keys.CLUSTER, fake_keys.verify, fake_keys.founding_log(members))
     sizes, made = [], 0
     for count in edits:
         for number in range(made + 1, count + 1):
@@ -232,7 +232,7 @@ def _edit(replica: Replica, author: Member, number: int) -> SignedEdit:
         changes=frozen_changes({f"wwid/{_wwid(number % KEYS)}": {"alias": f"lun-{number}"}}),
     )
     body = encode_body(edit)
-    return seal(edit, body, forge.sign(author.signing_key, body))
+    return seal(edit, body, fake_keys.sign(author.signing_key, body))
 
 
 def _full_digest(replica: Replica, one: Member, two: Member) -> int:
@@ -260,5 +260,5 @@ def _full_digest(replica: Replica, one: Member, two: Member) -> int:
 
 
 def _engine(member: Member, replica: Replica) -> Engine:
-    sign = partial(forge.sign, member.signing_key)
-    return Engine(Identity(member.name, member.actor, 1, member.actor, sign, forge.verify), replica.copy(), {}, Random(1), 0)
+    sign = partial(fake_keys.sign, member.signing_key)
+    return Engine(Identity(member.name, member.actor, 1, member.actor, sign, fake_keys.verify), replica.copy(), {}, Random(1), 0)

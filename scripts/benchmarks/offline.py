@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from scripts.benchmarks.rig import PATIENCE_SECONDS, Traces, Wire, hostless, say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Traces, Wire, hostless, say
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Node
 
 SIZES = (8, 32)

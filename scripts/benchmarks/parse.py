@@ -20,8 +20,8 @@ from apply.host.sysfs import Sysfs
 from apply.multipathd.topology import PATHS_COMMAND, SIZES_COMMAND, Live, parse, parse_paths, parse_sizes
 from apply.reconcile.maps.drift import differences
 from apply.syntax.reader import read
-from scripts.benchmarks.rig import say, scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import say, scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from store.health.streams import OwnStream
 from store.kv import MemoryRecords
 

@@ -11,8 +11,8 @@ import sys
 import time
 from pathlib import Path
 
-from scripts.benchmarks.rig import say
-from scripts.benchmarks.table import Row, rows_json, table
+from scripts.benchmarks.support.harness import say
+from scripts.benchmarks.support.table import Row, rows_json, table
 
 NAMES = ("edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "spread", "memory", "parse", "web", "churn")
 ONLY_NAMED = ("lab",)

@@ -1,7 +1,7 @@
 """How fast an edit reaches the last of many nodes, and what unchanged health costs: the real engines in virtual time."""
 
-from scripts.benchmarks.rig import say
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import say
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.simulation.measures import idle_traffic, settled, spread
 
 P99_MS = {100: 50.0, 1_000: 150.0}

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from scripts.drills.catalogue import DRILLS
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
 
 if __name__ == "__main__":
     name, directory, seed = sys.argv[1:]

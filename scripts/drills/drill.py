@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from http.client import HTTPException
 from typing import Literal
 
+from scripts.drills.harness import EditsMissing, Rig
 from scripts.drills.machine import Need, Unavailable
-from scripts.drills.rig import EditsMissing, Rig
 
 Act = Callable[[Rig], str]
 

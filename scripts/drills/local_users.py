@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 
 from scripts.cluster.nodes import Node
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
 
 NOBODY = 65534
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import click
 
-from scripts.fuzzing.changes import INPUT_BYTES
+from scripts.fuzzing.mutators import INPUT_BYTES
 from scripts.fuzzing.targets import TARGETS
 
 AT_A_TIME = 2

@@ -7,7 +7,7 @@ from random import Random
 
 import atheris
 
-from scripts.fuzzing.changes import COUNTS, WORDS, Change, changed
+from scripts.fuzzing.mutators import COUNTS, WORDS, Change, changed
 
 ADDRESS_SPACE_BYTES = 2 << 30
 """libFuzzer looks at the memory once a second, which is too late for one large allocation."""

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import NamedTuple
 
-from scripts.fuzzing import heads, peers, texts
+from scripts.fuzzing import http, peers, texts
 
 
 class Target(NamedTuple):
@@ -17,7 +17,7 @@ TARGETS = {
     "codec": Target(peers.codec, peers.MESSAGES),
     "join": Target(peers.join, peers.JOINS),
     "tokens": Target(peers.token, peers.TOKENS),
-    "http": Target(heads.request, heads.REQUESTS),
+    "http": Target(http.request, http.REQUESTS),
     "section-config": Target(texts.sections, texts.SECTIONS),
     "multipath-conf": Target(texts.multipath_conf, texts.CONFS),
     "multipathd": Target(texts.answer, texts.ANSWERS),

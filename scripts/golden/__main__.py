@@ -36,10 +36,10 @@ from scripts.golden.disks import disk_files
 from scripts.golden.frames import frame_files
 from scripts.golden.health_rows import health_row_files
 from scripts.golden.namespaces import namespace_files
-from scripts.golden.notes import note_files
+from scripts.golden.ownership_file import note_files
 from scripts.golden.reconfigure import reconfigure_files
+from scripts.golden.revocation import trust_files
 from scripts.golden.signed import edit_files, head_files, snapshot_files
-from scripts.golden.trust import trust_files
 from store.database.schema import REVISION
 from store.replica.snapshot import VERSION
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from agent.statedir.node_identity import Birth, encode_birth
-from scripts.golden.parts import CLUSTER, Writer, actor, key, member
+from scripts.golden.sample_members import CLUSTER, Writer, actor, key, member
 from store.database.sqlite import Database, DatabaseRecords
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import encode_stream

@@ -30,7 +30,7 @@ from gossip.wire.messages import (
     Ranges,
     class_name,
 )
-from scripts.golden.parts import CLUSTER, Writer, actor, member, told
+from scripts.golden.sample_members import CLUSTER, Writer, actor, member, told
 from scripts.golden.signed import edits, streams
 from store.replica.auth.authorization import CLUSTER_KEY
 from store.replica.auth.members import MEMBER_PREFIX, Role, member_value

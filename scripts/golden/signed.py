@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from scripts.golden.parts import CLUSTER, Writer, actor, key, member, told
+from scripts.golden.sample_members import CLUSTER, Writer, actor, key, member, told
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.streams import OwnStream, head_body
 from store.replica.auth.authorization import CLUSTER_KEY

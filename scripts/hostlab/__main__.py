@@ -6,10 +6,10 @@ import shlex
 import sys
 
 from scripts.hostlab import image, qemu
+from scripts.hostlab.checks.acceptance import play
 from scripts.hostlab.errors import LabError
 from scripts.hostlab.lab import MAX_GUESTS, Lab, common_directory, found
 from scripts.hostlab.node import Node, each, make_cluster
-from scripts.hostlab.scenario import play
 
 NAMESPACE = "pathmesh-lab"
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from scripts.reference import api, codes, commands, dump, judgement, limits, messages, options, settings
+from scripts.reference import api, codes, commands, diagnosis, dump, limits, messages, options, settings
 
 ROOT = Path(__file__).parents[2]
 
@@ -16,7 +16,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/options.md": options.reference,
     "docs/protocol.md": lambda: messages.put_into((ROOT / "docs/protocol.md").read_text(encoding="utf-8")),
     "docs/settings.md": settings.reference,
-    "docs/situations.md": judgement.reference,
+    "docs/situations.md": diagnosis.reference,
     "packaging/pathmesh.toml.example": settings.example,
 }
 """What each file holds by the code as it is."""

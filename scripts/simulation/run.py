@@ -7,13 +7,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 
-from scripts.simulation.agreement import settle
 from scripts.simulation.checks.checker import Checker
 from scripts.simulation.checks.health import STEADY_MS
 from scripts.simulation.checks.sometimes import observed
+from scripts.simulation.convergence import settle
 from scripts.simulation.faults import FAULTS
 from scripts.simulation.users import MEMBERSHIP, USERS, raise_level
-from scripts.simulation.world import seams
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.trace import Trace
@@ -102,7 +102,7 @@ def simulate(plan: Plan) -> Outcome:
     mix = Mix.of(plan, random)
     trace = Trace(plan.log)
     outcome = Outcome(plan.seed, "")
-    with seams.tightened(mix.bounds, look_ms=mix.look_ms):
+    with product_hooks.tightened(mix.bounds, look_ms=mix.look_ms):
         world = World(plan.seed, plan.nodes, trace=trace, roles=mix.roles)
         world.collect_edits = mix.collect_edits
         for machine in list(world.machines.values())[: mix.old]:

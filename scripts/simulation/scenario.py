@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Iterable, Mapping
 
-from scripts.simulation.agreement import settle
 from scripts.simulation.checks.checker import Checker
+from scripts.simulation.convergence import settle
 from scripts.simulation.world.disk import Disk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Cut, Shape

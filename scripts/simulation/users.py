@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from random import Random
 
-from scripts.simulation.world import forge
+from scripts.simulation.world import fake_keys
 from scripts.simulation.world.machine import PROTOCOL_LEVEL, Machine
 from scripts.simulation.world.sections import KEYS, some_value
 from scripts.simulation.world.world import Action, World
@@ -134,7 +134,7 @@ def join(world: World, random: Random) -> bool:
         return False
     sponsor = random.choice(admins)
     number = 1 + sum(1 for m in world.machines.values() if not m.clone)
-    member = forge.member(f"n{number}", random.choice((Role.ADMIN, Role.ADMIN, Role.EDITOR, Role.OBSERVER)))
+    member = fake_keys.member(f"n{number}", random.choice((Role.ADMIN, Role.ADMIN, Role.EDITOR, Role.OBSERVER)))
     active = sponsor.running.replica.registry.active
     machine = world.add(member, bootstrap=[sponsor.member, *random.sample(active, min(3, len(active)))])
     request = world.edit(sponsor, {MEMBER_PREFIX + member.name: member_value(member)})

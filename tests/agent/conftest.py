@@ -36,7 +36,7 @@ from gossip.state import Identity
 from gossip.wire.transport import TransportEvent
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import free_ports
-from scripts.cluster.planting import planting
+from scripts.cluster.seed_database import planting
 from scripts.simulation.memory_transport import MemoryTransport, Network
 from store.document import Options
 from store.errors import UnavailableError

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from scripts.hostlab import dropin
+from scripts.hostlab.checks import dropin
 
 
 @pytest.fixture(scope="session")

@@ -17,7 +17,7 @@ from gossip.causal_stability import clock_hash
 from gossip.wire import codec
 from gossip.wire.keys import verify
 from gossip.wire.messages import TYPES, Digest, Message, class_name
-from scripts.golden import frames, parts
+from scripts.golden import frames, sample_members
 from scripts.golden.__main__ import DIRECTORIES, EDITS, FRAMES, SUMS, main
 from store.health.cells import Cell
 from store.health.streams import CellEntry, Head, HealthStream, head_body, hold_own, map_hash, mark
@@ -66,7 +66,7 @@ def differences(expected: Any, found: Any, where: str = "") -> Iterator[str]:
 
 def test_differences_are_found() -> None:
     ping = frames.messages()["hello"]
-    told = msgspec.json.decode(parts.told(ping))
+    told = msgspec.json.decode(sample_members.told(ping))
     assert not list(differences(told, ping))
     assert list(differences(told | {"name": "n2"}, ping)) == [".name: 'n1' where 'n2' was"]
     assert list(differences(told | {"more": 1}, ping)) == [".more: gone"]
@@ -164,7 +164,7 @@ def test_an_edit_says_what_it_always_said_and_its_signature_holds(path: Path) ->
 @pytest.mark.parametrize("name", sorted(path.name for path in DIRECTORY.glob("edits-*")))
 def test_all_edits_of_a_version_are_taken(name: str) -> None:
     edits = sorted((decode_edit(path.read_bytes()) for path in (DIRECTORY / name).glob("*.edit")), key=lambda signed: signed.edit.wall)
-    replica = Replica(parts.CLUSTER, verify)
+    replica = Replica(sample_members.CLUSTER, verify)
     for signed in edits:
         assert replica.admit(signed) is Admission.READY
         replica.commit(signed)
@@ -198,8 +198,8 @@ def test_what_a_node_signs_of_its_health_is_what_it_always_was(path: Path) -> No
 def test_a_snapshot_leads_to_the_state_that_it_always_led_to(path: Path) -> None:
     told = content(path)
     trusted = {bytes.fromhex(who): bytes.fromhex(key) for who, key in told["trusted"].items()}
-    found = snapshot.read_snapshot(path.read_bytes(), parts.CLUSTER, verify, trusted)
-    replica = Replica(parts.CLUSTER, verify, found.log, found.base)
+    found = snapshot.read_snapshot(path.read_bytes(), sample_members.CLUSTER, verify, trusted)
+    replica = Replica(sample_members.CLUSTER, verify, found.log, found.base)
     assert list(differences(told["clock"], replica.fold.clock)) == list(differences(told["floor"], dict(replica.floor))) == []
     assert len(replica) == told["kept"]
     assert replica.fold.state_hash.hex() == told["state_hash"]

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+from scripts.hostlab.checks.acceptance import LUNS, Scenario
 from scripts.hostlab.node import Node, each, make_cluster
-from scripts.hostlab.scenario import LUNS, Scenario
 
 
 def test_the_ten_steps(guests: Callable[..., AbstractContextManager[list[Node]]]) -> None:

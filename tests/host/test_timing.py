@@ -3,9 +3,9 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
+from scripts.hostlab.checks.fault_latency import Stopwatch
 from scripts.hostlab.node import Node, begin, each, wait_cells
 from scripts.hostlab.san import lun
-from scripts.hostlab.timing import Stopwatch
 
 A = lun(1)
 NEVER_MS = 3_000_000

@@ -9,7 +9,7 @@ from gossip.sync.pipelined_push import EarlyEdits
 from gossip.wire.messages import Declined, Early
 from gossip.wire.transport import MessageReceived
 from scripts.simulation.scenario import LUN, Scenario
-from scripts.simulation.world import forge, seams
+from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
 from store.replica.auth.members import ended_value, member_value
 from store.replica.feature_level import LEVEL_KEY, level_value
@@ -69,7 +69,7 @@ def test_peers_have_it_first_and_the_user_is_answered_after_the_commit():
 
 
 @pytest.mark.parametrize(
-    "changes", [{"member/n9": member_value(forge.member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN: EARLY, "storage/s": {}}]
+    "changes", [{"member/n9": member_value(fake_keys.member("n9"))}, {LEVEL_KEY: level_value(2)}, {LUN: EARLY, "storage/s": {}}]
 )
 def test_other_keys_wait_for_the_commit(changes):
     story = calm()
@@ -181,7 +181,7 @@ def comes_after_its_entry_is_forgotten(story):
 
 def comes_from_a_former_life(story):
     early, first = stalled(story, 1_000), story["n1"].running
-    frames = [seams.encode(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
+    frames = [product_hooks.encode(first, message) for message in (first.mesh.hello(first.mesh.by_name["n2"], 0), early)]
     for _ in range(2):
         power_cut(story)
         story.wait(5)

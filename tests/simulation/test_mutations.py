@@ -17,11 +17,11 @@ from gossip.sync.actor_choice import Authoring
 from gossip.sync.anti_entropy import AntiEntropy
 from gossip.sync.commits import Commits
 from gossip.wire.messages import Digest
-from scripts.simulation.agreement import settle
+from scripts.simulation.convergence import settle
 from scripts.simulation.faults import FAULTS
 from scripts.simulation.run import Plan, simulate
 from scripts.simulation.scenario import LUN, Scenario
-from scripts.simulation.world import forge, seams
+from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
 from store.health.streams import HealthStream
 from store.replica.auth.members import MEMBER_PREFIX, member_value
@@ -217,7 +217,7 @@ def only(fault: str) -> Callable[[int], str]:
 
 def many_edits(seed: int) -> str:
     """A thousand small edits, a limit that a digest of them would break, and a network that loses some."""
-    with seams.tightened({"bulk_message_bytes": 16_000}):
+    with product_hooks.tightened({"bulk_message_bytes": 16_000}):
         story = Scenario(3, seed=seed, collect_edits=10_000)
         world = story.world
         try:
@@ -247,7 +247,7 @@ def stopped(seed: int) -> str:
 
 def behind_the_floor(seed: int) -> str:
     """A node is put back to a backup, writes alone, and finds that the others have collected what it lacks."""
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4, seed=seed)
         try:
             story.write("n1", LUN, {"alias": "first"})
@@ -270,10 +270,10 @@ def behind_the_floor(seed: int) -> str:
 
 def joined_anew(seed: int) -> str:
     """A node joins under a new name, and its host still has what the cluster has configured; what it fetches comes little by little."""
-    with seams.tightened({"delta_bytes": 1_500}):
+    with product_hooks.tightened({"delta_bytes": 1_500}):
         story = Scenario(4, seed=seed)
         try:
-            member = forge.member("n5")
+            member = fake_keys.member("n5")
             story.write("n1", MEMBER_PREFIX + "n5", member_value(member))
             for number in range(8):
                 story.write(f"n{number % 4 + 1}", f"{LUN}{number:x}", {"alias": f"lun-{number}"})

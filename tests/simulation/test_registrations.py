@@ -5,9 +5,9 @@ from collections.abc import Iterator
 import pytest
 
 import store.replica.auth.authorization
-from scripts.simulation.faults.traitors import ending
+from scripts.simulation.faults.byzantine import ending
 from scripts.simulation.scenario import LUN, Scenario
-from scripts.simulation.world import forge, seams
+from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.observer import Violation
 from scripts.simulation.world.rotation import Rotation
 from store.replica.auth.members import Role, member_value
@@ -24,7 +24,7 @@ PADDING = {"padding": "x" * 2048}
 @pytest.fixture(params=[1, 2])
 def story(request: pytest.FixtureRequest) -> Iterator[Scenario]:
     """Two admins, an editor and an observer that have one LUN, and collect what they can."""
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4, seed=request.param, roles={"n3": Role.EDITOR, "n4": Role.OBSERVER})
         story.write("n1", LEVEL_KEY, level_value(TRUST))
         story.write("n1", A, GOOD)
@@ -129,7 +129,7 @@ def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story:
     story.write("n3", A + "0", GOOD)
     rotation = story.rotate("n3")
     story.until(lambda: rotation.settled, 20, "all have the new keys")
-    thief, changes = forge.succession(rotation.old, b"thief")
+    thief, changes = fake_keys.succession(rotation.old, b"thief")
     story.relay("n4", rotation.old, changes, before)
     story.until(lambda: all(story.conflicts(name) == ["member/n3"] for name in others), 20, "all show the conflict")
     story.world.edit(story["n1"], ending(rotation.new, evicted=True))
@@ -139,7 +139,7 @@ def test_two_changes_of_one_key_are_a_conflict_and_one_eviction_ends_both(story:
 
 
 def test_a_write_between_old_keys_and_new_ones_is_told_to_try_again(story: Scenario) -> None:
-    ((key, value),) = forge.succession(story["n3"].member, b"new")[1].items()
+    ((key, value),) = fake_keys.succession(story["n3"].member, b"new")[1].items()
     story.write("n3", key, value)
     assert story.refused("n3", A, BAD) == "stopping"
 

@@ -11,18 +11,18 @@ from gossip.recording.recorder import Options, Recording, take_image
 from gossip.state import Identity
 from scripts.simulation.cli import main
 from scripts.simulation.replay import replay
-from scripts.simulation.world import forge
+from scripts.simulation.world import fake_keys
 from store.health.cells import Cell
 from store.replica.replica import Replica
 
 
 def recorded(path: Path) -> bytes:
     """A node alone that makes an edit, recorded to the file; its state hash at the end."""
-    member = forge.member("n1")
+    member = fake_keys.member("n1")
     recording = Recording(1_000_000, lambda now_ms: None)
-    replica = Replica(forge.CLUSTER, forge.verify, forge.founding_log([member]))
+    replica = Replica(fake_keys.CLUSTER, fake_keys.verify, fake_keys.founding_log([member]))
     identity = Identity(
-        "n1", member.actor, 1, b"n" * 16, recording.signing(lambda body: forge.sign(member.signing_key, body)), forge.verify
+        "n1", member.actor, 1, b"n" * 16, recording.signing(lambda body: fake_keys.sign(member.signing_key, body)), fake_keys.verify
     )
     random = Random(5)
     recording.begin(take_image(identity, replica, {}, random, 1_000, Options()))
@@ -49,13 +49,13 @@ def test_a_recording_says_what_happened_and_ends_in_the_same_state(tmp_path: Pat
     path = tmp_path / "recording"
     state = recorded(path)
     lines: list[str] = []
-    assert replay(path, verify_with=forge.verify, line=lines.append) == 0
+    assert replay(path, verify_with=fake_keys.verify, line=lines.append) == 0
     text = "\n".join(lines)
     assert "segment 1 of 1: n1, epoch 1" in text
     assert "e change defaults  [w1]" in text and "a1" in text and "s 36000=healthy" in text
     assert state.hex()[:16] in text
     again: list[str] = []
-    replay(path, verify_with=forge.verify, line=again.append)
+    replay(path, verify_with=fake_keys.verify, line=again.append)
     assert again[-1] == lines[-1] and lines[-1].startswith("trace ")
 
 

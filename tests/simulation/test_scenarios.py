@@ -8,7 +8,7 @@ import pytest
 from gossip.events import Effect, Send
 from gossip.wire.messages import Digest, Hello
 from scripts.simulation.scenario import LUN, Scenario
-from scripts.simulation.world import seams
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Frame, Link, Shape
 from store.health.matrix import Reporter
@@ -39,7 +39,7 @@ def test_a_partition_with_edits_on_both_sides_heals() -> None:
 
 def test_a_section_is_removed_on_one_side_and_changed_on_the_other_and_the_level_is_raised() -> None:
     """Also a node that was away, and one that comes from behind the floor, arrive at the same value."""
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4, collect_edits=1)
         for key in (A, B):
             story.write("n1", key, {"alias": key[-1]})
@@ -91,7 +91,7 @@ def test_who_can_be_reached_one_way_only_loses_nothing(shape: Shape) -> None:
 
 
 def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(3)
         story.write("n1", A, {"alias": "old"})
         story.wait(5)
@@ -110,7 +110,7 @@ def test_a_node_that_is_down_keeps_everything_and_returns_to_it() -> None:
 
 @pytest.mark.parametrize("whole", [False, True])
 def test_a_restored_node_takes_a_snapshot_and_its_own_edits_come_late(whole: bool) -> None:
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4)
         story.write("n1", A, {"alias": "first"})
         story.wait(3)
@@ -209,7 +209,7 @@ def test_who_was_started_anew_is_taken_for_no_clone_even_if_its_hellos_are_lost(
 
 
 def test_of_two_late_edits_that_say_the_same_one_suffices() -> None:
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4)
         story.write("n1", A, {"alias": "first"})
         story.write("n1", A, None)

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from scripts.simulation.faults.traitors import ending
+from scripts.simulation.faults.byzantine import ending
 from scripts.simulation.scenario import LUN, Scenario
-from scripts.simulation.world import forge, seams
+from scripts.simulation.world import fake_keys, product_hooks
 from store.codes.revocation import SPLIT
 from store.replica.auth.members import MEMBER_PREFIX, member_value
 from store.replica.auth.unconfirmed_revocations import CONFIRMED, CONFIRMED_KEY
@@ -19,7 +19,7 @@ GOOD, BAD = {"alias": "good"}, {"alias": "bad"}
 @pytest.fixture
 def story() -> Iterator[Scenario]:
     """Four admins that have one LUN, and collect what they can."""
-    with seams.tightened({}, look_ms=500):
+    with product_hooks.tightened({}, look_ms=500):
         story = Scenario(4)
         story.write("n1", LEVEL_KEY, level_value(TRUST))
         story.write("n1", A, GOOD)
@@ -41,7 +41,7 @@ def damage(story: Scenario, name: str, key: str, part: bytes) -> None:
 
 def test_nothing_counts_that_an_evicted_admin_gets_relayed(story: Scenario) -> None:
     evict(story, "n1", "n4")
-    friend = forge.member("x")
+    friend = fake_keys.member("x")
     story.kill("n3")
     story.world.smuggle(story["n3"], story["n4"].member, {MEMBER_PREFIX + "x": member_value(friend), A: BAD})
     story.world.smuggle(story["n3"], friend, ending(story["n1"].member, evicted=True))

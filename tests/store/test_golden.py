@@ -14,7 +14,7 @@ import pytest
 from agent.settings.file import Settings
 from agent.statedir.node_identity import Birth, decode_birth
 from gossip.wire.keys import verify
-from scripts.golden import databases, parts
+from scripts.golden import databases, sample_members
 from scripts.golden.__main__ import main
 from store.database.schema import REVISION
 from store.database.sqlite import FILE_NAME, Database, DatabaseRecords, Loaded
@@ -45,7 +45,7 @@ def replica_of(loaded: Loaded) -> Replica:
 
 
 def dot(name: str, counter: int) -> Dot:
-    return Dot(parts.actor(name), counter)
+    return Dot(sample_members.actor(name), counter)
 
 
 def check_common(replica: Replica, loaded: Loaded) -> None:
@@ -63,23 +63,25 @@ def check_common(replica: Replica, loaded: Loaded) -> None:
     assert {name: m.role for name, m in replica.registry.by_name.items()} == {
         "n1": Role.ADMIN, "n2": Role.EDITOR, "n3": Role.OBSERVER, "n4": Role.ADMIN,
     }  # fmt: skip
-    assert all(member == parts.member(name, member.role, member.state) for name, member in replica.registry.by_name.items())
-    assert all(replica.authors[parts.actor(name)][0].name == name for name in ("n1", "n2", "n3", "n4"))
+    assert all(member == sample_members.member(name, member.role, member.state) for name, member in replica.registry.by_name.items())
+    assert all(replica.authors[sample_members.actor(name)][0].name == name for name in ("n1", "n2", "n3", "n4"))
     *_, coloured, unknown = replica.edits()
     assert b"colour" in coloured.raw and unknown.edit.kind == "merge-9"
     assert replica.kind(unknown) is KindIs.IMPOSSIBLE, "nobody had raised the level"
     assert replica.unknown_kinds == 0
     assert replica.collect(fold.clock) is not None
-    assert replica._authors.beyond == {parts.actor("n2"): (dot("n2", 5),)}
+    assert replica._authors.beyond == {sample_members.actor("n2"): (dot("n2", 5),)}
     assert all(replica.signer(signed) for signed in replica.edits())
     assert loaded.meta["epoch"] == (7).to_bytes(8, "big")
     birth = decode_birth(loaded.meta["node"], Settings())
-    assert birth == Birth("n1", parts.actor("n1"), "golden", "golden")
+    assert birth == Birth("n1", sample_members.actor("n1"), "golden", "golden")
     stream = decode_stream(loaded.streams["n2"], 0)
     [entry] = stream.entries.values()
     assert (entry.cell.state, entry.cell.reasons, entry.cell.detail) == ("degraded", ("path-lost",), {"paths": 2})
     assert stream.head.content == (3, 1)
-    snapshot = read_snapshot(make_snapshot(replica), "golden", verify, {parts.actor("n1"): parts.member("n1", Role.ADMIN).signing_key})
+    snapshot = read_snapshot(
+        make_snapshot(replica), "golden", verify, {sample_members.actor("n1"): sample_members.member("n1", Role.ADMIN).signing_key}
+    )
     assert Replica("golden", verify, snapshot.log, snapshot.base).fold.state_hash == fold.state_hash
 
 
@@ -95,7 +97,7 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     fold, base = replica.fold, replica.base
     assert fold.state_hash.hex() == STATE_HASH
     assert isinstance(base, Base)
-    assert base.floor == {parts.actor("n1"): 9, parts.actor("n2"): 5, parts.actor("n4"): 1}
+    assert base.floor == {sample_members.actor("n1"): 9, sample_members.actor("n2"): 5, sample_members.actor("n4"): 1}
     assert [signed.dot for signed in past] == [dot("n2", 5), dot("n2", 3), dot("n1", 8), dot("n2", 2), dot("n1", 6), dot("n1", 5)]
     assert not any(replica.raw(signed.dot) for signed in past)
     assert all(replica.admit(signed) is Admission.DUPLICATE for signed in past)
@@ -103,10 +105,10 @@ async def test_the_first_release_says_what_it_always_said(state: Path) -> None:
     assert fold.siblings("wwid/3600d")[0].value is None, "this deletion was not"
     assert fold.conflicts == ["wwid/3600a", "wwid/3600b"]
     session = fold.siblings("wwid/3600d")[0].dot
-    assert session.counter == 3 and session.actor != parts.actor("n2")
+    assert session.counter == 3 and session.actor != sample_members.actor("n2")
     late = replica.signed(Dot(session.actor, 1))
     assert late is not None
-    assert (late.edit.kind, late.edit.owner, late.edit.reason) == ("late", parts.actor("n2"), "late: n2")
+    assert (late.edit.kind, late.edit.owner, late.edit.reason) == ("late", sample_members.actor("n2"), "late: n2")
     assert {name: m.state for name, m in replica.registry.by_name.items() if not m.active} == {
         "n3": MemberState.LEFT, "n4": MemberState.RETIRED,
     }  # fmt: skip

@@ -8,10 +8,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from scripts.cluster.client import Client
 from scripts.cluster.nodes import Node, together
+from scripts.drills.acknowledged_edits import PATIENCE, edit
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE, edit
-from scripts.drills.looks import peak_mib, until
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import peak_mib, until
 from store.limits import limit
 
 

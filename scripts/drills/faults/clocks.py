@@ -3,10 +3,10 @@
 import sys
 
 from scripts.cluster.sample import LUN_A
+from scripts.drills.acknowledged_edits import PATIENCE, edit
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE, edit
-from scripts.drills.looks import command, tells, token
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import command, tells, token
 
 HOW = "time.time is shifted inside the process"
 DAY = 86_400

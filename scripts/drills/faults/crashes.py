@@ -5,11 +5,11 @@ import signal
 import time
 
 from scripts.cluster.nodes import together
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
 from scripts.drills.files import back_up, put_back
-from scripts.drills.ledger import PATIENCE
-from scripts.drills.looks import pid, sees
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import pid, sees
 
 
 @drill(1, "kill -9 under writers on three nodes loses nothing", long=True)

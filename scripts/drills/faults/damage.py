@@ -6,11 +6,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 from scripts.cluster.sample import LUN_A, LUN_B
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
 from scripts.drills.files import contents, cut, flip
-from scripts.drills.ledger import PATIENCE
-from scripts.drills.looks import has_maps, refused, tells
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import has_maps, refused, tells
 
 
 def _survives(rig: Rig, name: str, harm: Callable[[Path], object], ending: int = signal.SIGTERM) -> None:

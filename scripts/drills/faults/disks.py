@@ -7,12 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from scripts.cluster.sample import LUN_A, LUN_B
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
 from scripts.drills.files import contents
-from scripts.drills.ledger import PATIENCE
-from scripts.drills.looks import has_maps, refused, until
+from scripts.drills.harness import Rig
 from scripts.drills.machine import Need
-from scripts.drills.rig import Rig
+from scripts.drills.waits import has_maps, refused, until
 
 
 def _small_disk(directory: Path) -> Path:

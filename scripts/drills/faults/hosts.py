@@ -13,10 +13,10 @@ from collections.abc import Iterator
 from scripts.cluster.client import Answer
 from scripts.cluster.nodes import Node, wait_for
 from scripts.cluster.sample import LUN_A
+from scripts.drills.acknowledged_edits import PATIENCE, edit, sections
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE, edit, sections
-from scripts.drills.looks import has_maps, peak_mib, until
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import has_maps, peak_mib, until
 
 
 @contextlib.contextmanager

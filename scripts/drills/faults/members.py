@@ -3,11 +3,11 @@
 import time
 
 from scripts.cluster.sample import LUN_A
+from scripts.drills.acknowledged_edits import PATIENCE, edit, sections
 from scripts.drills.drill import drill
 from scripts.drills.files import back_up, put_back
-from scripts.drills.ledger import PATIENCE, edit, sections
-from scripts.drills.looks import refused, tells, token, until
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import refused, tells, token, until
 
 
 @drill(9, "an evicted member is out: it writes nothing, and learns nothing new")

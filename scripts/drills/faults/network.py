@@ -2,10 +2,10 @@
 
 from scripts.cluster.relay import process_of_port
 from scripts.cluster.sample import LUN_A
+from scripts.drills.acknowledged_edits import edit
 from scripts.drills.drill import drill
-from scripts.drills.ledger import edit
-from scripts.drills.looks import pid, until
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import pid, until
 
 
 @drill(5, "both sides of a partition write; one key on both is a conflict for people")

@@ -5,11 +5,11 @@ import http.client
 import socket
 
 from scripts.cluster.sample import LUN_A, LUN_B
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
 from scripts.drills.files import back_up, put_back
-from scripts.drills.ledger import PATIENCE
-from scripts.drills.looks import has_maps, refused, until
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
+from scripts.drills.waits import has_maps, refused, until
 
 
 @drill(25, "a node with an empty state directory says that it is no member")

@@ -5,11 +5,11 @@ import os
 from collections import Counter
 
 from scripts.cluster.client import Client
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE
+from scripts.drills.harness import Rig
 from scripts.drills.local_users import nobody_in, node_with_groups
 from scripts.drills.machine import Need
-from scripts.drills.rig import Rig
 
 
 @drill(16, "groups decide who reads and writes; keys and state are closed to all", need=Need.ROOT, how="by the API, not the command line")

@@ -6,11 +6,11 @@ import sys
 from pathlib import Path
 
 from scripts.cluster.nodes import Node
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE
-from scripts.drills.looks import refused, until
+from scripts.drills.harness import Rig
 from scripts.drills.machine import CHECKOUT, RELEASED, Need, Unavailable
-from scripts.drills.rig import Rig
+from scripts.drills.waits import refused, until
 
 DROPPED = "sse-starlette==3.0.2"
 """The library that only the released version needs."""

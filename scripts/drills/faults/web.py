@@ -8,11 +8,11 @@ from typing import Any
 
 from scripts.cluster.client import Answer, Client
 from scripts.cluster.nodes import Node
+from scripts.drills.acknowledged_edits import PATIENCE
 from scripts.drills.drill import drill
-from scripts.drills.ledger import PATIENCE
+from scripts.drills.harness import Rig
 from scripts.drills.local_users import nobody_in, node_with_groups
 from scripts.drills.machine import Need
-from scripts.drills.rig import Rig
 from store.limits import limit
 
 

@@ -3,10 +3,10 @@
 from collections.abc import Iterable
 
 from gossip.events import Rebase
-from scripts.simulation.checks.made import Known, Made
 from scripts.simulation.checks.oracle import State
 from scripts.simulation.checks.state import StateChecks
-from scripts.simulation.world import seams
+from scripts.simulation.checks.tracked_edit import Known, Made
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Machine
 from store.replica.auth.members import MEMBER_PREFIX, Member, MemberState, Role
 from store.replica.clocks import Dot
@@ -24,7 +24,7 @@ class BaseChecks(StateChecks):
         state, engine = self.notes[machine].state, machine.running
         assert state is not None
         members = [m for m in engine.replica.registry.by_name.values() if m.state is MemberState.JOINED and m.actor != machine.member.actor]
-        kept = seams.base_keys(effect.base)
+        kept = product_hooks.base_keys(effect.base)
         forgotten = {key: numbers for key, numbers in state.siblings.items() if key not in kept}
         alive = {n for key, numbers in state.siblings.items() if key not in forgotten for n in numbers}
         for key, numbers in forgotten.items():
@@ -57,7 +57,7 @@ class BaseChecks(StateChecks):
         notes = self.notes[machine]
         before = notes.state
         assert before is not None and effect.log is not None
-        known = self.oracle.claimed(seams.base_clock(effect.base))
+        known = self.oracle.claimed(product_hooks.base_clock(effect.base))
         arrived = known
         fresh: list[Made] = []
         for raw in effect.log:

@@ -26,8 +26,8 @@ from gossip.events import (
 from gossip.wire.messages import Chunk, Delta, Digest, Early, Fetch, Message
 from scripts.simulation.checks.base import BaseChecks
 from scripts.simulation.checks.health import HealthChecks
-from scripts.simulation.checks.made import Made
-from scripts.simulation.world import seams
+from scripts.simulation.checks.tracked_edit import Made
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.disk import Disk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Ages, Frame
@@ -176,6 +176,6 @@ class Checker(BaseChecks):
         self.health.second()
 
     def _bounded(self, machine: Machine) -> None:
-        edits, size = seams.held_back(machine.running)
+        edits, size = product_hooks.held_back(machine.running)
         if edits > limit("hold_back_edits") or size > limit("hold_back_bytes"):
             self.fail(7, machine, f"{edits} edits of {size} bytes in the hold-back")

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from weakref import WeakValueDictionary
 
-from scripts.simulation.checks.endings import FALLS_FROM, Endings
-from scripts.simulation.checks.made import Known, Made
+from scripts.simulation.checks.revocation import FALLS_FROM, Endings
+from scripts.simulation.checks.tracked_edit import Known, Made
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, SignedEdit
 

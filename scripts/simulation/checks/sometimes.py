@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Mapping
 
 from scripts.simulation.checks.oracle import Oracle
-from scripts.simulation.world import seams
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.world import World
 
@@ -71,7 +71,7 @@ def glance(world: World, machine: Machine) -> None:
     """Note what can only be seen while it lasts."""
     engine, now = machine.running, machine.now(world.now)
     happened, liveness = world.happened, engine.liveness
-    happened["suspicion withheld"] += seams.doubts_itself(engine)
+    happened["suspicion withheld"] += product_hooks.doubts_itself(engine)
     happened["member flapping"] += any(liveness.flapping(name, now) for name in engine.mesh.watched)
     happened["guest"] += not engine.mesh.view.full_mesh and any(peer.guest for peer in engine.peers.values())
 

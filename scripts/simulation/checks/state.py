@@ -2,9 +2,9 @@
 
 from collections.abc import Collection, Mapping, Sequence
 
-from scripts.simulation.checks.books import Books, edit_name, vector
-from scripts.simulation.checks.made import Known
+from scripts.simulation.checks.edit_history import Books, edit_name, vector
 from scripts.simulation.checks.oracle import LEVEL
+from scripts.simulation.checks.tracked_edit import Known
 from scripts.simulation.world.machine import Machine
 from store.replica.auth.members import MEMBER_PREFIX, MemberState
 from store.replica.edits import SignedEdit

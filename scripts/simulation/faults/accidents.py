@@ -2,7 +2,7 @@
 
 from random import Random
 
-from scripts.simulation.world import seams
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Cut, Shape
 from scripts.simulation.world.sections import KEYS, some_value
@@ -223,7 +223,7 @@ def memory(world: World, random: Random) -> bool:
     machine = _some_up(world, random)
     if machine is None:
         return False
-    seams.flip(machine.running, random.randrange(256))
+    product_hooks.flip(machine.running, random.randrange(256))
     world.happened["memory damaged"] += 1
     return True
 
@@ -300,9 +300,9 @@ def restore(world: World, random: Random) -> bool:
 def forget_early(world: World, random: Random) -> bool:
     """One disk forgets a deletion that conflicts with a value, as an old fault of the program could have made it do."""
     for machine in random.sample(found, len(found)) if (found := [m for m in world.members if m.disk.base is not None]) else ():
-        if machine.engine is not None and seams.without_a_deletion(machine.disk.base, machine.disk.rows) is not None:
+        if machine.engine is not None and product_hooks.without_a_deletion(machine.disk.base, machine.disk.rows) is not None:
             world.crash(machine)  # which may finish a transaction: so look again
-        forgotten = None if machine.engine is not None else seams.without_a_deletion(machine.disk.base, machine.disk.rows)
+        forgotten = None if machine.engine is not None else product_hooks.without_a_deletion(machine.disk.base, machine.disk.rows)
         if forgotten is not None:
             machine.disk.base, dot = forgotten
             world.observer.forgot(dot)

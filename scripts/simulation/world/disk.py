@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from scripts.simulation.world.seams import base_clock
+from scripts.simulation.world.product_hooks import base_clock
 from store.replica.clocks import Dot
 
 UNSYNCED = 4

@@ -2,7 +2,7 @@
 
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello
-from scripts.simulation.world import forge
+from scripts.simulation.world import fake_keys
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.world import World
 from store.replica.clocks import covers
@@ -17,7 +17,7 @@ class Rotation:
         self._world = world
         self._machine = machine
         self.old = machine.member
-        self.new, changes = forge.succession(self.old, world.random.randbytes(16))
+        self.new, changes = fake_keys.succession(self.old, world.random.randbytes(16))
         self.settled = False
         """Every member has the new keys."""
         self.request = world.edit(machine, changes)
@@ -48,7 +48,7 @@ class Rotation:
         dot = engine.replica.authors[self.new.actor][0].by
         lacking = [member for member in engine.replica.registry.active if not covers(engine.clock_of(member.name) or {}, dot)]
         self.settled = not lacking
-        hello = Hello(forge.CLUSTER, old.name, old.actor, codec.VERSION_MIN, codec.VERSION_MAX, engine.identity.boot_nonce)
+        hello = Hello(fake_keys.CLUSTER, old.name, old.actor, codec.VERSION_MIN, codec.VERSION_MAX, engine.identity.boot_nonce)
         way = Delta(edits=(engine.replica.raw(dot) or b"",))
         for member in lacking:
             if not engine.connected(member.name):

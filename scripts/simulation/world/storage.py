@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 from gossip.events import Commit, CommitFailed, Committed, EpochSet, Rebase, Rebased, RebaseFailed, SetEpoch
 from scripts.simulation.world.disk import lowered
-from scripts.simulation.world.ground import Ground
 from scripts.simulation.world.machine import Arrived, Machine
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.seams import base_clock
+from scripts.simulation.world.product_hooks import base_clock
+from scripts.simulation.world.shared_state import Ground
 from store.health.storage_format import encode_stream
 from store.replica.edits import decode_edit
 

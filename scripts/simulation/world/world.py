@@ -10,13 +10,13 @@ import msgspec
 
 from gossip.engine import TICK_MS
 from gossip.events import LocalEdit, LocalSnapshot, Tick
-from scripts.simulation.world import forge, seams
+from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.disk import Copy, Disk
-from scripts.simulation.world.ground import Ground
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import DEAD_AFTER_MS
 from scripts.simulation.world.observer import Violation
-from scripts.simulation.world.pump import Pump
+from scripts.simulation.world.runner import Pump
+from scripts.simulation.world.shared_state import Ground
 from scripts.simulation.world.storage import HEALTH_ROWS_MS
 from scripts.simulation.world.trace import Trace
 from store.document import Options
@@ -42,10 +42,10 @@ class World(Ground):
         self._requests = 0
         self._pump = Pump(self, self.crash)
         self.wires = self._pump.wires
-        members = [forge.member(f"n{n}", (roles or {}).get(f"n{n}", Role.ADMIN)) for n in range(1, count + 1)]
-        self.founding = forge.founding_log(members)
+        members = [fake_keys.member(f"n{n}", (roles or {}).get(f"n{n}", Role.ADMIN)) for n in range(1, count + 1)]
+        self.founding = fake_keys.founding_log(members)
         """The edits that every machine starts with."""
-        self._prepared = Replica(forge.CLUSTER, forge.verify, self.founding)
+        self._prepared = Replica(fake_keys.CLUSTER, fake_keys.verify, self.founding)
         dots = {signed.dot: signed.raw for signed in self.founding}
         for member in members:
             machine = self.add(member)
@@ -70,7 +70,7 @@ class World(Ground):
         disk, guard = machine.disk, machine.guard
         replica = self._load(disk)
         member = msgspec.structs.replace(machine.member, signing_key=foreign_key or machine.member.signing_key)
-        if not seams.keys_pass(member, replica, machine.bootstrap):
+        if not product_hooks.keys_pass(member, replica, machine.bootstrap):
             if not foreign_key:
                 raise Violation(7, machine.label, "it does not start with its own keys", self.now)
             self.happened["foreign key refused"] += 1
@@ -85,7 +85,7 @@ class World(Ground):
         now = machine.now(self.now)
         rows = disk.health[-1] if disk.health else {}
         streams = {name: decode_stream(blob, now) for name, blob in rows.items() if name != machine.name}
-        machine.engine = seams.make_engine(
+        machine.engine = product_hooks.make_engine(
             member, replica, streams, disk.epoch, self.random.randbytes(16), machine.bootstrap, guard.restored,
             Random(self.random.getrandbits(64)), now, self.collect_edits,
         )  # fmt: skip
@@ -104,7 +104,7 @@ class World(Ground):
         if disk.pristine and hasattr(self._prepared, "copy"):
             copied: Replica = self._prepared.copy()
             return copied
-        return seams.make_replica(forge.CLUSTER, disk.rows, disk.base)
+        return product_hooks.make_replica(fake_keys.CLUSTER, disk.rows, disk.base)
 
     def crash(self, machine: Machine) -> None:
         """As SIGKILL or a power cut: a transaction under way is on the disk whole or not at all; the last health rows may be lost."""
@@ -204,7 +204,7 @@ class World(Ground):
         """
         assert relay.engine is None
         seen = seen or relay.disk
-        signed = forge.made_up(author, changes, self._load(seen).fold.clock, self.random.randbytes(16))
+        signed = fake_keys.made_up(author, changes, self._load(seen).fold.clock, self.random.randbytes(16))
         relay.disk.known = self.observer.smuggled(relay, signed, seen)
         relay.disk.append({signed.dot: signed.raw})
         self.happened["traitor's edit relayed"] += 1

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from apply.files.header import is_intact
 from apply.files.ownership_file import decode_written
-from scripts.golden.notes import HOST, WRITTEN
+from scripts.golden.ownership_file import HOST, WRITTEN
 
 DIRECTORY = Path(__file__).parents[2] / "data" / "golden" / "notes-1"
 

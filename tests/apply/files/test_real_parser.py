@@ -16,8 +16,8 @@ from apply.syntax.effective_value import chosen, set_for_array
 from apply.syntax.lexer import quote
 from apply.syntax.reader import read
 from apply.syntax.same_value import same_value
-from scripts.hostlab import dropin
-from scripts.hostlab.rendered import BUILT_OUT
+from scripts.hostlab.checks import dropin
+from scripts.hostlab.checks.rendered_files import BUILT_OUT
 
 pytestmark = pytest.mark.usefixtures("real_parser")
 

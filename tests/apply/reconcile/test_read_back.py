@@ -8,7 +8,7 @@ from apply.options.option import Option, Scope
 from apply.options.tables import TABLES
 from apply.syntax.reader import read
 from apply.syntax.same_value import same_value
-from scripts.hostlab.dropin import check, why_not
+from scripts.hostlab.checks.dropin import check, why_not
 
 TOOLS = (0, 9, 4)
 NOT_BUILT_IN = "is not compiled in"

@@ -19,8 +19,8 @@ from apply.syntax.lexer import quote
 from apply.syntax.overrides import check
 from apply.syntax.reader import Statement, read
 from apply.syntax.same_value import same_value
-from scripts.hostlab import dropin
-from scripts.hostlab.rendered import BUILT_OUT, objections
+from scripts.hostlab.checks import dropin
+from scripts.hostlab.checks.rendered_files import BUILT_OUT, objections
 from store.codes.entry import Severity
 
 pytestmark = pytest.mark.usefixtures("real_parser")

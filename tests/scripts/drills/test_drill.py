@@ -7,7 +7,7 @@ import pytest
 from scripts.drills import cli
 from scripts.drills.drill import Drill
 from scripts.drills.files import back_up, put_back
-from scripts.drills.rig import Rig
+from scripts.drills.harness import Rig
 
 
 def forgetting(rig: Rig) -> str:

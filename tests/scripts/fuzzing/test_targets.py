@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from scripts.fuzzing.changes import COUNTS, WORDS, Change, changed
+from scripts.fuzzing.mutators import COUNTS, WORDS, Change, changed
 from scripts.fuzzing.targets import TARGETS
 
 CPU_SECONDS = 10.0

@@ -5,14 +5,14 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scripts.simulation.checks.made import Known
 from scripts.simulation.checks.oracle import Oracle
-from scripts.simulation.world import forge
+from scripts.simulation.checks.tracked_edit import Known
+from scripts.simulation.world import fake_keys
 from store.document import Options
 from store.replica.clocks import Dot
 from store.replica.edits import CHANGE, LATE, RESOLVE, Edit, SignedEdit, encode_body, seal
 
-A, B, C = (forge.actor(name) for name in "abc")
+A, B, C = (fake_keys.actor(name) for name in "abc")
 
 
 def signed(actor: bytes, counter: int, changes: dict[str, Options | None], lamport: int = 1, kind: str = CHANGE) -> SignedEdit:
@@ -24,7 +24,7 @@ def signed(actor: bytes, counter: int, changes: dict[str, Options | None], lampo
         actor=actor, counter=counter, context={**filler, **context}, lamport=lamport, author="x", wall=0.0, changes=values, kind=kind
     )
     body = encode_body(edit)
-    return seal(edit, body, forge.sign(actor, body))
+    return seal(edit, body, fake_keys.sign(actor, body))
 
 
 def test_what_was_seen_is_replaced_and_what_was_not_stays() -> None:

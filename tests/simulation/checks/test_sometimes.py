@@ -2,7 +2,7 @@
 
 from scripts.simulation.checks.sometimes import ALL, ELSEWHERE, missing, observed, table
 from scripts.simulation.scenario import Scenario
-from scripts.simulation.world import seams
+from scripts.simulation.world import product_hooks
 
 
 def test_what_never_happened_is_said() -> None:
@@ -28,7 +28,7 @@ def test_what_shows_only_while_it_lasts_is_seen() -> None:
         story.wait(5)
         story.start("n2")
         story.wait(5)
-    seams.flip(story["n3"].running, 7)
+    product_hooks.flip(story["n3"].running, 7)
     story.wait(30)
     story.agree()
     happened = observed(story.world, story.check.oracle)

@@ -1,12 +1,12 @@
 """The simulated disk: what its guard notices, and what a copy of it keeps."""
 
-from scripts.simulation.world import forge
+from scripts.simulation.world import fake_keys
 from scripts.simulation.world.disk import UNSYNCED, Disk, Guard
-from scripts.simulation.world.seams import tightened
+from scripts.simulation.world.product_hooks import tightened
 from scripts.simulation.world.world import World
 from store.replica.clocks import Dot
 
-DOTS = [Dot(forge.actor("a"), n) for n in (1, 2, 3)]
+DOTS = [Dot(fake_keys.actor("a"), n) for n in (1, 2, 3)]
 
 
 def test_the_guard_notices_an_older_database() -> None:

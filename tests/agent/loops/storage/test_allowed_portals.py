@@ -18,7 +18,7 @@ from agent.statedir.bootstrap import init
 from agent.view.config_view import ConfigView
 from apply.config.expected_portals import target_of
 from apply.config.login_portals import PORTAL_PREFIX, Allowed
-from scripts.cluster.planting import planting
+from scripts.cluster.seed_database import planting
 from store.errors import PathmeshError, UnavailableError
 from store.kv import MemoryRecords
 from store.replica.auth.members import Role

@@ -9,8 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from scripts.benchmarks.rig import PATIENCE_SECONDS, Reply, Traces, Wire
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Reply, Traces, Wire
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Node, wait_for
 
 POLLERS = 30

@@ -11,7 +11,7 @@ import subprocess
 import time
 from collections.abc import Iterator
 
-from scripts.benchmarks.rig import PATIENCE_SECONDS, scratch
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, scratch
 from scripts.cluster.nodes import free_ports, wait_for
 
 _MARK = base64.b64encode(b"mark").decode()

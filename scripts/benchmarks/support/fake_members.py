@@ -9,7 +9,7 @@ from apply.cells.multipath_map import ListedPath, MapDetail, PathCounts
 from apply.host.path_identity import PathIdentity, PathKind
 from gossip.runner import boottime_ms
 from scripts.cluster.nodes import Node
-from scripts.cluster.planting import planting
+from scripts.cluster.seed_database import planting
 from store.health.cells import MULTIPATH_MAP, Cell
 from store.health.storage_format import encode_stream
 from store.health.streams import OwnStream

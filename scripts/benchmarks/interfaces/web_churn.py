@@ -13,8 +13,8 @@ from statistics import median
 
 from playwright.sync_api import CDPSession, Page
 
-from scripts.benchmarks.table import Judged, Row, Target
-from scripts.benchmarks.web import chromium, open_page, reported
+from scripts.benchmarks.interfaces.web import chromium, open_page, reported
+from scripts.benchmarks.support.table import Judged, Row, Target
 
 CELLS_A_SECOND = 30
 ROUND_SECONDS = 3

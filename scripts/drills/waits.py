@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from scripts.cluster.nodes import PATHMESH, Node, wait_for
-from scripts.drills.ledger import PATIENCE
+from scripts.drills.acknowledged_edits import PATIENCE
 
 _Found = TypeVar("_Found")
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import NoReturn
 
 from gossip.events import Accepted, Commit, LocalEdit, Rebase
-from scripts.simulation.checks.made import Known, Made
 from scripts.simulation.checks.oracle import Oracle, State
-from scripts.simulation.world import forge, seams
+from scripts.simulation.checks.tracked_edit import Known, Made
+from scripts.simulation.world import fake_keys, product_hooks
 from scripts.simulation.world.disk import Disk
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.observer import Observer, Violation
@@ -111,7 +111,7 @@ class Books(Observer):
             if any(m.disk.known & other.bit for m in self.world.machines.values() if not (m.gone and m is not machine)):
                 self.fail(4, machine, f"{edit_name(signed)} names two edits")
             self.oracle.withdraw(other)  # the former one is nowhere any more
-        if seams.owner(signed) != machine.member.actor:
+        if product_hooks.owner(signed) != machine.member.actor:
             self.fail(4, machine, f"{edit_name(signed)} was made by nobody")
         found = _REQUEST.fullmatch(edit.reason)
         asked = notes.asked.get(int(found[1])) if found else None
@@ -183,7 +183,7 @@ class Books(Observer):
         if not machine.disk.known & made.bit:
             self.fail(1, machine, f"request {effect.request} is acknowledged and not on the disk")
         signed = decode_edit(made.raw)
-        if not forge.verify(machine.member.signing_key, signed.body, signed.signature):
+        if not fake_keys.verify(machine.member.signing_key, signed.body, signed.signature):
             self.fail(1, machine, f"request {effect.request} is acknowledged with a signature that nobody takes")
         self.answered[effect.request] = made
         self.acknowledged[made.number] = made

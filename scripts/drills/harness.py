@@ -8,8 +8,8 @@ from pathlib import Path
 
 from scripts.cluster.nodes import Cluster, Node, NotReached, together, wait_for
 from scripts.cluster.sample import write_luns
-from scripts.drills.ledger import PATIENCE, Ledger
-from scripts.drills.looks import command, token, until
+from scripts.drills.acknowledged_edits import PATIENCE, Ledger
+from scripts.drills.waits import command, token, until
 
 
 class EditsMissing(AssertionError):

@@ -13,7 +13,7 @@ from apply.options.option import Version
 from apply.syntax.keywords import FILE, since
 from apply.syntax.overrides import check
 from apply.syntax.reader import Statement, read
-from scripts.hostlab.dropin import Verdict
+from scripts.hostlab.checks.dropin import Verdict
 
 BUILT_OUT = ("fpin",)
 """Words that Debian's build of multipath-tools does not have; it says so."""

@@ -6,11 +6,11 @@ from gossip.events import Effect, Send, SendRefused
 from gossip.wire import codec
 from gossip.wire.messages import Hello, Message
 from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
-from scripts.simulation.world import seams
-from scripts.simulation.world.ground import Ground
+from scripts.simulation.world import product_hooks
 from scripts.simulation.world.machine import Arrived, Machine
 from scripts.simulation.world.network import DEAD_AFTER_MS, RETRY_MS, Cut, Frame, Link
 from scripts.simulation.world.observer import Violation
+from scripts.simulation.world.shared_state import Ground
 from scripts.simulation.world.trace import frame_digest
 
 
@@ -121,7 +121,7 @@ class Wires:
                     and not net.severs(machine.label, target.label)
                     and net.random.random() >= net.loss
                 ):
-                    self._hear(target, Arrived(MessageReceived(old_key, *seams.encode(machine.running, message))))
+                    self._hear(target, Arrived(MessageReceived(old_key, *product_hooks.encode(machine.running, message))))
 
     def _frame(self, machine: Machine, effect: Send) -> Frame:
         ground = self._ground
@@ -133,7 +133,7 @@ class Wires:
                 message.version_max + machine.version_shift, message.boot_nonce, message.features, message.ask,
             )  # fmt: skip
         try:
-            frames = seams.encode(machine.running, message)
+            frames = product_hooks.encode(machine.running, message)
         except codec.BadMessage as fault:
             raise Violation(7, machine.label, f"a message that no peer takes: {fault}", ground.now) from fault
         if ground.net.babbler == machine.label or (ground.net.garbage and ground.net.random.random() < ground.net.garbage):

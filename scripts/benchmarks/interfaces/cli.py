@@ -3,8 +3,8 @@
 import subprocess
 import time
 
-from scripts.benchmarks.rig import scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.support.harness import scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import PATHMESH, Cluster, running
 from scripts.cluster.sample import write_luns
 from scripts.cluster.scenario import load_sample

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from random import Random
 
-from scripts.simulation.world import forge
+from scripts.simulation.world import fake_keys
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.network import Cut, Shape
 from scripts.simulation.world.sections import KEYS, some_value
@@ -68,7 +68,7 @@ def _misdeed(world: World, random: Random, author: Member, victim: Machine) -> t
     if random.random() < 0.4:
         world.happened["traitor retires another"] += 1
         return ending(victim.member, evicted=False), author
-    friend = forge.member(f"x{len(world.machines)}")
+    friend = fake_keys.member(f"x{len(world.machines)}")
     world.add(friend).gone = True  # no more than keys in the traitor's hands
     world.happened["traitor lets an admin in"] += 1
     return {MEMBER_PREFIX + friend.name: member_value(friend)}, friend

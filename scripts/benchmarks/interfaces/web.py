@@ -13,10 +13,10 @@ from typing import Any
 
 from playwright.sync_api import Browser, Page, Route, sync_playwright
 
-from scripts.benchmarks.matrix import NEVER_MS, allow, others, write_luns, wwid
-from scripts.benchmarks.planted import plant
-from scripts.benchmarks.rig import Traces, say, scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow, others, write_luns, wwid
+from scripts.benchmarks.support.fake_members import plant
+from scripts.benchmarks.support.harness import Traces, say, scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 ARGUMENTS = ("--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking")

@@ -19,13 +19,13 @@ from gossip.events import (
     SetEpoch,
     Tick,
 )
-from scripts.simulation.world.ground import Ground
+from scripts.simulation.world.connections import Wires
 from scripts.simulation.world.hosts import apply_config
 from scripts.simulation.world.machine import Arrived, Machine
 from scripts.simulation.world.network import Link
 from scripts.simulation.world.observer import Violation
+from scripts.simulation.world.shared_state import Ground
 from scripts.simulation.world.storage import Storage
-from scripts.simulation.world.wires import Wires
 
 _NEVER = 2**62
 

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
 
-from scripts.benchmarks.crowd import crowd
-from scripts.benchmarks.rig import PATIENCE_SECONDS, Reply, Wire, rss_mb, say, scratch
-from scripts.benchmarks.status import status_rows
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.interfaces.status import status_rows
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, Reply, Wire, rss_mb, say, scratch
+from scripts.benchmarks.support.many_engines import crowd
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, free_ports, running, wait_for
 
 LUNS = 1_000

@@ -3,8 +3,8 @@
 import pytest
 
 from apply.files.render import MAIN, OVERRIDES
-from scripts.hostlab.dropin import Verdict
-from scripts.hostlab.rendered import objections
+from scripts.hostlab.checks.dropin import Verdict
+from scripts.hostlab.checks.rendered_files import objections
 
 RELEASE = (0, 9, 4)
 MAIN_TEXT = b"""# Written by pathmesh.

@@ -6,7 +6,7 @@ import threading
 import time
 from pathlib import Path
 
-from scripts.benchmarks.rig import Wire, cpu_seconds
+from scripts.benchmarks.support.harness import Wire, cpu_seconds
 
 
 def test_cpu_time_is_exact() -> None:

@@ -16,7 +16,7 @@ from gossip.wire import codec
 from gossip.wire.keys import NodeKeys
 from gossip.wire.messages import Message
 from gossip.wire.transport import Frames
-from scripts.simulation.world.forge import sign, verify
+from scripts.simulation.world.fake_keys import sign, verify
 from store.errors import UsageError
 from store.health.streams import HealthStream
 from store.limits import LIMITS

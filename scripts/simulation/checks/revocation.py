@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import NamedTuple
 
-from scripts.simulation.checks.made import Known, Made
+from scripts.simulation.checks.tracked_edit import Known, Made
 
 FALLS_FROM = 3
 

@@ -6,9 +6,9 @@ from statistics import median
 
 from apply.multipathd.client import MultipathdClient
 from apply.multipathd.control import Daemon, Timing
-from scripts.benchmarks.matrix import NEVER_MS, allow, write_luns, wwid
-from scripts.benchmarks.rig import PATIENCE_SECONDS, cpu_seconds, scratch
-from scripts.benchmarks.table import Judged, Row, Target
+from scripts.benchmarks.interfaces.matrix import NEVER_MS, allow, write_luns, wwid
+from scripts.benchmarks.support.harness import PATIENCE_SECONDS, cpu_seconds, scratch
+from scripts.benchmarks.support.table import Judged, Row, Target
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 LUNS = 1_000

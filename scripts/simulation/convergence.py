@@ -3,7 +3,7 @@
 from apply.config.model import build
 from apply.files.render import render
 from scripts.simulation.checks.checker import Checker
-from scripts.simulation.faults.traitors import ending
+from scripts.simulation.faults.byzantine import ending
 from scripts.simulation.world.hosts import apply_config, document, in_effect
 from scripts.simulation.world.machine import Machine
 from scripts.simulation.world.observer import Violation

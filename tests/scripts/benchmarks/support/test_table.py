@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from scripts.benchmarks.table import Judged, Row, Target, percentile, rows_json, table, target_text
+from scripts.benchmarks.support.table import Judged, Row, Target, percentile, rows_json, table, target_text
 
 VALUES = st.lists(st.floats(0.001, 1e5), min_size=1, max_size=200)
 

@@ -1,0 +1,1 @@
+"""Test clusters, reference systems and the result table for the benchmarks."""

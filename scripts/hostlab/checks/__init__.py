@@ -1,0 +1,1 @@
+"""Checks that run against the real multipath-tools."""
