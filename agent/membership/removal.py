@@ -68,7 +68,8 @@ class Endings:
         if replica.fold.level < feature_level.TRUST:
             waiting = []
             warnings.append(
-                f"below feature level {feature_level.TRUST} nothing falls, and edits of {member.name} that a member passes on are still taken: "
+                f"below feature level {feature_level.TRUST} nothing falls, "
+                f"and edits of {member.name} that a member passes on are still taken: "
                 f"`pathmesh cluster level --raise {feature_level.TRUST}`, then evict it again"
             )
         elif unsure:

@@ -150,7 +150,10 @@ def _configuration(node: Node) -> Iterator[Finding]:
         yield finding(CONFIG_BEHIND)
     present = engine.replica.fold.level
     if present > feature_level.LEVEL:
-        message = f"the cluster is at feature level {present}, this version speaks up to {feature_level.LEVEL}: it does not know all that is written"
+        message = (
+            f"the cluster is at feature level {present}, this version speaks up to {feature_level.LEVEL}: "
+            "it does not know all that is written"
+        )
         yield finding(LEVEL_ABOVE, message)
     if engine.frozen:
         message = f"{len(engine.frozen)} keys differ from a peer's beyond repair, so nothing is applied here: {_named(engine.frozen)}"
