@@ -1,1 +1,1 @@
-"""Who is asking, and what they may do."""
+"""Authentication and authorization of local clients: socket credentials, quotas, user names and web sessions."""

@@ -1,8 +1,10 @@
-"""Who is on the other end of the local socket, and who may write.
+"""Identification of clients on the local socket, and the check for write access.
 
-The kernel says who connected (`SO_PEERCRED`, `SO_PEERGROUPS`, unix(7)); the socket's mode and group already decided who may connect at all,
-which is who may read. Writes are for root, for the agent's own user, and for members of the admin group. The groups are those of the
-process that connected; for a web session, which lasts for hours, the user must be in the group at the write as well.
+The kernel reports the peer's credentials (`SO_PEERCRED`, `SO_PEERGROUPS`, see unix(7)). Any client that passes the socket's mode
+and group may read. Root, the agent's own user and members of the admin group may also write.
+
+Group membership is that of the connecting process. A web session lasts for hours, so its user must also still be in the group at
+the time of each write.
 """
 
 import os
@@ -18,12 +20,16 @@ from store.errors import PathmeshError
 _SO_PEERGROUPS = 59
 _CREDENTIALS = struct.Struct("3i")
 _GROUPS_BYTES = 1024
-"""256 groups, the most that Python's getsockopt can ask for."""
+"""Buffer size for 256 group ids, the largest buffer that Python's getsockopt supports."""
 
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """The process that connected. `session` names the web session that acts for it, if one does; then it asked for that one's link."""
+    """The credentials of a connected process.
+
+    For a request from a web session, `session` identifies the session and the credentials are those of the process that requested
+    the login link.
+    """
 
     pid: int
     uid: int
@@ -32,32 +38,36 @@ class Client:
 
 
 def client_of(connection: socket.socket) -> Client:
-    """Ask the kernel who connected."""
+    """Return the credentials of the connection's peer, as reported by the kernel."""
     pid, uid, gid = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
     groups = frozenset({gid})
     try:
         packed = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _GROUPS_BYTES)
         groups |= frozenset(struct.unpack(f"{len(packed) // 4}I", packed))
     except OSError:
-        pass  # an old kernel, or a process in more groups: the primary group alone
+        pass  # an old kernel, or a process with too many groups: use only the primary group
     return Client(pid, uid, groups)
 
 
 async def may_write(client: Client, admin_group: str) -> bool:
-    """Whether the client is root, the agent's own user, or in the admin group; a web session's user must be in it still.
+    """Return whether the client is root, the agent's own user or a member of the admin group.
 
-    UnavailableError `names-unavailable` if that cannot be told.
+    The user of a web session must still be in the group. Raises UnavailableError `names-unavailable` if the name service is needed
+    and does not respond.
     """
     if client.uid in (0, os.geteuid()):
         return True
-    wanted = await name_service.names.gid(admin_group)
-    if wanted is None or wanted not in client.groups:
+    admin_gid = await name_service.names.gid(admin_group)
+    if admin_gid is None or admin_gid not in client.groups:
         return False
-    return not client.session or wanted in await name_service.names.ask(name_service.groups_of, client.uid)
+    return not client.session or admin_gid in await name_service.names.ask(name_service.groups_of, client.uid)
 
 
 async def require_writer(request: Request, admin_group: str) -> Client:
-    """The client, if it may write; PathmeshError `forbidden` (403) if not, UnavailableError `names-unavailable` if that cannot be told."""
+    """Return the request's client if it has write access.
+
+    Raises PathmeshError `forbidden` (403) if it does not, or UnavailableError `names-unavailable` if access cannot be determined.
+    """
     client: Client = request.scope["state"]["client"]
     if await may_write(client, admin_group):
         return client

@@ -1,4 +1,4 @@
-"""The page's one-time links, and the sessions that they open."""
+"""Login to the web page: issues one-time links, opens sessions, and cancels a session's requests when it ends."""
 
 import asyncio
 import contextlib
@@ -18,24 +18,28 @@ log = structlog.get_logger("web")
 
 
 class Logins:
-    """Who may use one node's page. `listen` is `HOST:PORT`, None where there is none; `name` sets its cookie apart from other nodes'."""
+    """The login state of one node's web page.
+
+    `listen` is `HOST:PORT`, or None if the page is disabled. `name` distinguishes this node's cookie from those of other nodes.
+    """
 
     def __init__(self, listen: str | None, name: str, wall: Callable[[], float] = time.time) -> None:
-        # Of `localhost` a browser may try another address first, where somebody else may listen for the links.
+        # For `localhost`, a browser may try another address first, where another process could be listening to capture links.
         self.listen = listen and re.sub(r"^localhost(?=:)", "127.0.0.1", listen, flags=re.IGNORECASE)
         self.cookie = f"pathmesh-{name}"
         self.fault = ""
-        """Why nobody is served, though somebody should be: the page's server says so."""
+        """Why the page is not being served although it is enabled. Set by the page's server."""
         self.ended: Callable[[str], None] = lambda session_id: None
-        """Called with the id of each session that ends: whoever showed it is a stranger from then on."""
+        """Called with the id of each session that ends. Clients that presented that session are unauthenticated from then on."""
         self._wall = wall
         self._sessions = WebSessions(secrets.token_bytes)
         self._uses: dict[str, set[asyncio.Timeout]] = {}
 
     def offer(self, client: Client) -> str:
-        """The address of a new one-time link that acts for this client.
+        """Return the URL of a new one-time link whose session will act for this client.
 
-        UsageError `web-off`, `forbidden` to a web session, which must not outlive itself. UnavailableError `web-failed`.
+        Raises UsageError `web-off` or UnavailableError `web-failed` if the page is not served. Raises UsageError `forbidden` if the
+        client is a web session, because a session must not be able to renew itself.
         """
         if self.listen is None:
             raise UsageError("this node serves no web page", code="web-off", hint='set web.listen, such as "127.0.0.1:480", and restart')
@@ -48,31 +52,31 @@ class Logins:
         return f"http://{self.listen}/login#{secret}"
 
     def redeem(self, secret: str) -> OpenedSession:
-        """Open the session of a link; see `WebSessions.redeem`."""
+        """Exchange a link's secret for a session. See `WebSessions.redeem`."""
         opened = self._sessions.redeem(secret, self._wall())
-        for ended in opened.ended:
-            self._stop(ended)
+        for session_id in opened.ended:
+            self._stop(session_id)
         log.info("session opened", session=opened.session.label, uid=opened.session.who.uid)
         return opened
 
     def find(self, secret: str) -> WebSession | None:
-        """The session of a cookie, while it lasts."""
+        """Return the session for a cookie's secret, or None if it is unknown or has expired."""
         return self._sessions.find(secret, self._wall())
 
     def sessions(self) -> tuple[WebSession, ...]:
-        """The open sessions, the oldest first. Others there are none after this, whatever becomes of the clock."""
-        for ended in self._sessions.expire(self._wall()):
-            self._stop(ended)
+        """Return the open sessions, oldest first. Expired sessions are removed, so that a clock change cannot revive them."""
+        for session_id in self._sessions.expire(self._wall()):
+            self._stop(session_id)
         return self._sessions.held(self._wall())
 
     def end(self, session: WebSession) -> None:
-        """End a session, and what it still receives."""
+        """End a session and cancel its responses in progress."""
         if self._sessions.end(session.id):
             self._stop(session.id)
             log.info("session ended", session=session.label, uid=session.who.uid)
 
     def end_all(self) -> tuple[WebSession, ...]:
-        """End all sessions, and let no link that was given out open another; those that ended."""
+        """End all sessions and invalidate all issued links. Return the sessions that were ended."""
         self._sessions.forget_links()
         ended = self.sessions()
         for session in ended:
@@ -81,15 +85,15 @@ class Logins:
 
     @contextlib.asynccontextmanager
     async def using(self, session: WebSession) -> AsyncIterator[None]:
-        """While an answer is given to a session: TimeoutError once it ends."""
+        """Guard a response to a session. The block is interrupted with TimeoutError when the session ends."""
         async with asyncio.timeout(max(0.0, session.expires - self._wall())) as timeout:
-            uses = self._uses.setdefault(session.id, set())
-            uses.add(timeout)
+            timeouts = self._uses.setdefault(session.id, set())
+            timeouts.add(timeout)
             try:
                 yield
             finally:
-                uses.discard(timeout)
-                if not uses:
+                timeouts.discard(timeout)
+                if not timeouts:
                     self._uses.pop(session.id, None)
 
     def _stop(self, session_id: str) -> None:

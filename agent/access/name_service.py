@@ -1,4 +1,4 @@
-"""What the host's name service says of users and groups, without waiting for it for long."""
+"""User and group lookups in the host's name service (NSS), with a timeout and a short-lived cache."""
 
 import asyncio
 import grp
@@ -15,15 +15,15 @@ from store.codes.cluster import NAMES_UNAVAILABLE
 from store.errors import UnavailableError
 
 MEMBERSHIP_SECONDS = 3.0
-"""For so long what the name service said is not asked again."""
+"""How long the result of a lookup is cached."""
 LOOKUP_SECONDS = 3.0
-"""For so long its answer is waited for."""
+"""How long callers wait for a lookup."""
 _Key = TypeVar("_Key", int, str)
 _Answer = TypeVar("_Answer")
 
 
 def group_id(name: str) -> int | None:
-    """The id of a system group; None if there is none of this name."""
+    """Return the id of a system group, or None if the group does not exist."""
     try:
         return grp.getgrnam(name).gr_gid
     except KeyError:
@@ -31,7 +31,7 @@ def group_id(name: str) -> int | None:
 
 
 def user_name(uid: int) -> str:
-    """The name of a user; the number if there is none."""
+    """Return a user's name, or the uid as text if the user is unknown."""
     try:
         return pwd.getpwuid(uid).pw_name
     except KeyError:
@@ -39,7 +39,7 @@ def user_name(uid: int) -> str:
 
 
 def groups_of(uid: int) -> frozenset[int]:
-    """The groups that the name service puts a user in now; none for a user that it does not know."""
+    """Return the ids of a user's current groups. The set is empty for an unknown user."""
     try:
         user = pwd.getpwuid(uid)
     except KeyError:
@@ -48,23 +48,24 @@ def groups_of(uid: int) -> frozenset[int]:
 
 
 class _Asked(NamedTuple):
-    """A question to the name service: when it was put; then the time of the answer, and the answer."""
+    """A pending or completed lookup. The future's result is a pair of the completion time and the value."""
 
     began: float
     future: Future[Any]
 
     def over(self, now: float) -> bool:
-        """Whether it must be asked anew."""
+        """Return whether the lookup failed or its result is too old to reuse."""
         return self.future.done() and (
             self.future.exception() is not None or now >= cast(float, self.future.result()[0]) + MEMBERSHIP_SECONDS
         )
 
 
 class NameService:
-    """What the name service says, asked in two threads of its own and remembered for a few seconds.
+    """A caching name service client that runs lookups in two dedicated threads.
 
-    It may hang (LDAP, SSSD). Then it holds up these two threads, which are daemons, so that the agent can end; and nobody who asks for
-    longer than `LOOKUP_SECONDS` from when the question was first put: further askers of the same wait for the same answer.
+    The name service may hang (LDAP, SSSD). That blocks only these threads, which are daemon threads so that the agent can still
+    exit. Concurrent callers with the same query share one lookup, and none waits longer than `LOOKUP_TIMEOUT_SECONDS` from the
+    start of that lookup.
     """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
@@ -75,21 +76,21 @@ class NameService:
         self._started = False
 
     async def ask(self, lookup: Callable[[_Key], _Answer], key: _Key) -> _Answer:
-        """What `lookup` says of a uid or a name; UnavailableError `names-unavailable` if it does not say it in time."""
+        """Return `lookup(key)` for a uid or a name. Raises UnavailableError `names-unavailable` on a timeout or an OSError."""
         now = self._clock()
-        self._asked = {place: asked for place, asked in self._asked.items() if not asked.over(now)}
-        asked = self._asked.get((lookup, key))
-        if asked is None:
-            asked = self._asked[lookup, key] = _Asked(now, self._put(lookup, key))
+        self._asked = {query: entry for query, entry in self._asked.items() if not entry.over(now)}
+        entry = self._asked.get((lookup, key))
+        if entry is None:
+            entry = self._asked[lookup, key] = _Asked(now, self._put(lookup, key))
         try:
-            if not asked.future.done():
-                left = asked.began + LOOKUP_SECONDS - now
-                if left <= 0:
+            if not entry.future.done():
+                remaining = entry.began + LOOKUP_SECONDS - now
+                if remaining <= 0:
                     raise TimeoutError
-                async with asyncio.timeout(left):
-                    await asyncio.shield(asyncio.wrap_future(asked.future))
-            answer: _Answer = asked.future.result()[1]
-        except OSError:  # what the lookup raised, or no answer in time
+                async with asyncio.timeout(remaining):
+                    await asyncio.shield(asyncio.wrap_future(entry.future))
+            answer: _Answer = entry.future.result()[1]
+        except OSError:  # raised by the lookup, or a timeout
             raise UnavailableError(
                 f"the name service does not answer for {key}",
                 code=NAMES_UNAVAILABLE,
@@ -97,14 +98,17 @@ class NameService:
         return answer
 
     async def name(self, uid: int) -> str:
-        """The name of a user; the number if there is none, or none is said."""
+        """Return a user's name, or the uid as text if the user is unknown or the name service is unavailable."""
         try:
             return await self.ask(user_name, uid)
         except UnavailableError:
             return str(uid)
 
     async def gid(self, group: str) -> int | None:
-        """The id of a group; the last one that was said, while none is. UnavailableError `names-unavailable` if there was none yet."""
+        """Return a group's id, or its last known id while the name service is unavailable.
+
+        Raises UnavailableError `names-unavailable` if no lookup of the group has ever succeeded.
+        """
         try:
             self._gids[group] = await self.ask(group_id, group)
         except UnavailableError:
@@ -112,9 +116,9 @@ class NameService:
                 raise
         return self._gids[group]
 
-    def last_gid(self, group: str, otherwise: int | None) -> int | None:
-        """The id that `gid` last had of a group, without asking; `otherwise` if it never had an answer."""
-        return self._gids.get(group, otherwise)
+    def last_gid(self, group: str, default: int | None) -> int | None:
+        """Return the last result of `gid` for a group without a lookup, or `default` if there is none."""
+        return self._gids.get(group, default)
 
     def _put(self, lookup: Callable[[Any], Any], key: int | str) -> Future[Any]:
         if not self._started:
@@ -132,11 +136,11 @@ class NameService:
                 continue
             try:
                 answer = lookup(key)
-            except Exception as fault:  # the asker's affair: the thread goes on
-                future.set_exception(fault)
+            except Exception as error:  # pass the error to the caller and keep the thread alive
+                future.set_exception(error)
             else:
                 future.set_result((self._clock(), answer))
 
 
 names = NameService()
-"""The host's."""
+"""The shared client for this host's name service."""

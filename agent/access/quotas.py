@@ -1,4 +1,4 @@
-"""Places that local users share, so that none of them keeps another out."""
+"""Per-user quotas for shared slots, such as connections, so that no local user can lock out another."""
 
 import os
 from collections import Counter
@@ -10,7 +10,7 @@ from store.errors import UsageError
 
 
 class Rank(Enum):
-    """Who competes with whom: each rank has places of its own."""
+    """A class of users that compete with each other. Each tier has its own pool of slots."""
 
     OWNER = "root and the agent's user"
     WRITER = "the admin group"
@@ -18,49 +18,50 @@ class Rank(Enum):
 
 
 class Holder(NamedTuple):
-    """Whom a place is counted for."""
+    """The user that a slot is charged to."""
 
     rank: Rank
     uid: int
 
 
 def holder_of(client: Client, admin_gid: int | None) -> Holder:
-    """The client as a holder of places; `admin_gid` is None where no admin group is known."""
+    """Return the user and tier that a client's slots are charged to. `admin_gid` is None if the admin group is unknown."""
     if client.uid in (0, os.geteuid()):
         return Holder(Rank.OWNER, client.uid)
     return Holder(Rank.WRITER if admin_gid in client.groups else Rank.READER, client.uid)
 
 
 class Shares:
-    """So many `places` for each rank. Owners may take all of theirs; any other user half of what the others of that rank leave.
+    """A pool of `capacity` slots for each tier.
 
-    `what` names the places in a refusal, which has this `code` and `hint`.
+    Owners may use their entire pool. Any other user may use half of the slots that the other users of the tier leave free. A
+    rejection calls the slots `noun` and carries the given `code` and `hint`.
     """
 
-    def __init__(self, places: int, what: str, *, code: str, hint: str) -> None:
-        self._places = places
+    def __init__(self, capacity: int, what: str, *, code: str, hint: str) -> None:
+        self._places = capacity
         self._what, self._code, self._hint = what, code, hint
         self._held: Counter[Holder] = Counter()
 
     @property
     def taken(self) -> int:
-        """How many places are held, of all ranks."""
+        """The number of slots in use across all tiers."""
         return self._held.total()
 
     def take(self, holder: Holder) -> None:
-        """Take a place. UsageError, which says who holds how many, if there is none for this user."""
-        own = self._held[holder]
-        free = self._places - sum(count for each, count in self._held.items() if each.rank is holder.rank)
-        if free <= (0 if holder.rank is Rank.OWNER else own):
-            cause = f"uid {holder.uid} holds {own} {self._what}, which is its share"
+        """Acquire a slot. If none is available to this user, raise a UsageError that reports who is using how many."""
+        used = self._held[holder]
+        free = self._places - sum(count for other, count in self._held.items() if other.rank is holder.rank)
+        if free <= (0 if holder.rank is Rank.OWNER else used):
+            cause = f"uid {holder.uid} holds {used} {self._what}, which is its share"
             if not free:
-                most, count = next(found for found in self._held.most_common() if found[0].rank is holder.rank)
-                cause = f"all {self._places} {self._what} for {holder.rank.value} are taken, {count} by uid {most.uid}"
+                top_user, count = next(usage for usage in self._held.most_common() if usage[0].rank is holder.rank)
+                cause = f"all {self._places} {self._what} for {holder.rank.value} are taken, {count} by uid {top_user.uid}"
             raise UsageError(cause, code=self._code, hint=self._hint)
         self._held[holder] += 1
 
     def give_back(self, holder: Holder) -> None:
-        """Free a place that was taken."""
+        """Release a slot."""
         self._held[holder] -= 1
         if not self._held[holder]:
             del self._held[holder]

@@ -1,7 +1,7 @@
-"""For whom a write is made, by a name that is never waited for.
+"""The user name that is recorded in an edit, resolved without blocking the write.
 
-The name is looked up when its user connects, in a thread of its own: a lookup that hangs holds up neither a write, nor another user's name,
-nor the questions that decide who may write (`agent.access.name_service`).
+The name is looked up in a separate thread when the user connects. A hanging lookup therefore delays neither a write, nor the lookup
+of another user's name, nor the access checks in `agent.access.name_service`.
 """
 
 import asyncio
@@ -16,25 +16,25 @@ from store.limits import limit
 from store.replica.audit_user import plain_name
 
 NAME_SECONDS = 60.0
-"""For so long a name is not asked for again."""
+"""How long a resolved name is used before it is looked up again."""
 
 
 @dataclass(slots=True)
 class _User:
     name: str
     due: float | None
-    """When to ask again; None while the answer is awaited."""
+    """When to repeat the lookup, or None while a lookup is in progress."""
 
 
 class People:
-    """The last known names of those who write here."""
+    """A cache of the last known names of users who write on this node."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
         self._users: dict[int, _User] = {}
 
     def expect(self, uid: int) -> None:
-        """Have the user's name looked up, unless it is fresh or on its way."""
+        """Start a background lookup of the user's name, unless the name is fresh or a lookup is in progress."""
         if uid not in self._users and len(self._users) >= limit("people"):
             idle = next((other for other, user in self._users.items() if user.due is not None), None)
             if idle is None:
@@ -46,32 +46,35 @@ class People:
             user.due = None
             try:
                 threading.Thread(target=self._look_up, args=(uid, user), name="person", daemon=True).start()
-            except RuntimeError:  # no thread to be had: the write goes on without
+            except RuntimeError:  # no thread can be started: the write proceeds without a fresh name
                 user.due = now
 
     def name(self, uid: int) -> str:
-        """The last name that was said of a user, at once; the number while there is none."""
+        """Return the user's last known name without blocking, or the uid as text if no name is known yet."""
         self.expect(uid)
         return self._users[uid].name if uid in self._users else str(uid)
 
     def _look_up(self, uid: int, user: _User) -> None:
-        rest = name_service.MEMBERSHIP_SECONDS
+        ttl = name_service.MEMBERSHIP_SECONDS
         with suppress(OSError):
-            if (name := name_service.user_name(uid)) != str(uid):  # a directory that is down knows nobody
-                user.name, rest = plain_name(name), NAME_SECONDS
-        user.due = self._clock() + rest
+            if (name := name_service.user_name(uid)) != str(uid):  # an unavailable directory reports every user as unknown
+                user.name, ttl = plain_name(name), NAME_SECONDS
+        user.due = self._clock() + ttl
 
 
 people = People()
-"""The host's."""
+"""The shared cache for this host."""
 
 _acting: dict[object, str] = {}
-"""By task. A context variable would be inherited by what a request starts, which goes on to write for others or for nobody."""
+"""The acting user of each task.
+
+A context variable would be inherited by tasks that a request starts, and those tasks later write for other users or for the agent.
+"""
 
 
 @contextmanager
 def acting_for(person: str) -> Iterator[None]:
-    """The edits that this task makes meanwhile name the person."""
+    """Attribute the edits that the current task makes inside the block to `person`."""
     task = asyncio.current_task()
     _acting[task] = person
     try:
@@ -81,5 +84,5 @@ def acting_for(person: str) -> Iterator[None]:
 
 
 def acting_person() -> str:
-    """For whom this task writes; empty if the agent does by itself."""
+    """Return the user that the current task writes for, or an empty string if the agent is acting on its own."""
     return _acting.get(asyncio.current_task(), "")

@@ -1,8 +1,10 @@
-"""One-time links and the sessions that they open. Pure: clock and random bytes are arguments.
+"""One-time login links and web sessions. This module does no I/O: the time and the random source are arguments.
 
-A link's secret is given out once and opens one session, within minutes. A session's secret lives in a cookie of one browser. Of both only
-the SHA-256 is held, so that neither can be read out of a node's memory of them. A session acts for the process that asked for the link and
-ends at a fixed time after it began, or with the agent: what another process gathered on the port while no agent held it is worth nothing.
+A link's secret is issued once and opens one session, within a few minutes. A session's secret is stored in one browser's cookie.
+Only the SHA-256 hash of either secret is kept, so neither can be recovered from the node's tables.
+
+A session acts for the process that requested the link. It ends a fixed time after it began, or when the agent exits. Secrets that
+another process captures on the port while no agent is listening are therefore useless.
 """
 
 import base64
@@ -16,14 +18,14 @@ from store.limits import limit
 
 SECRET_BYTES = 32
 SECRET_CHARS = 43
-"""The base64url text of a secret, without padding."""
+"""The length of a secret in base64url without padding."""
 CLOCK_STEP_SECONDS = 300
-"""A session that begins so much later than now was opened before the clock was put back."""
+"""A session whose start is more than this far in the future was opened before the clock was set back."""
 _ASK = "ask for a new one on the node: pathmesh web-login"
 
 
 class Who(NamedTuple):
-    """For whom a session acts: the process that asked for its link, as the kernel named it."""
+    """The credentials of the process that requested a link, as reported by the kernel."""
 
     uid: int
     groups: tuple[int, ...]
@@ -31,7 +33,7 @@ class Who(NamedTuple):
 
 
 class WebSession(NamedTuple):
-    """An open session. `id` is the hash of its secret, in hex; times are wall time in seconds."""
+    """An open session. `id` is the hex hash of its secret. Times are wall-clock seconds."""
 
     id: str
     who: Who
@@ -40,16 +42,16 @@ class WebSession(NamedTuple):
 
     @property
     def label(self) -> str:
-        """What logs and people call it."""
+        """The short id that is shown in logs and to users."""
         return self.id[:8]
 
     def lasts(self, now: float) -> bool:
-        """Whether its time is not over; a clock that was put back lets no session live longer."""
+        """Return whether the session is valid at `now`. Setting the clock back does not extend a session."""
         return self.began - CLOCK_STEP_SECONDS <= now < self.expires
 
 
 class OpenedSession(NamedTuple):
-    """A new session: the secret for the browser, the session, and those that had to end for it."""
+    """A new session, the secret for its cookie, and the ids of the sessions that expired or were evicted when it was opened."""
 
     secret: str
     session: WebSession
@@ -63,7 +65,7 @@ class _Link(NamedTuple):
 
 
 class WebSessions:
-    """The links and sessions of one node. `random` gives so many unpredictable bytes."""
+    """The links and sessions of one node. `random(n)` must return n unpredictable bytes."""
 
     def __init__(self, random: Callable[[int], bytes]) -> None:
         self._random = random
@@ -73,17 +75,20 @@ class WebSessions:
     def __len__(self) -> int:
         return len(self._sessions)
 
-    def offer(self, who: Who, now: float) -> str:
-        """The secret of a new link. Beyond the bound an old one is forgotten."""
+    def offer(self, owner: Who, now: float) -> str:
+        """Create a link and return its secret. If the link limit is reached, an old link is evicted."""
         self._links = {key: link for key, link in self._links.items() if now < link.expires}
         while len(self._links) >= limit("web_links"):
             del self._links[_first_to_go(self._links)]
         secret = self._secret()
-        self._links[hashed(secret)] = _Link(who, now + limit("web_link_seconds"), False)
+        self._links[hashed(secret)] = _Link(owner, now + limit("web_link_seconds"), False)
         return secret
 
     def redeem(self, secret: str, now: float) -> OpenedSession:
-        """Open the session of a link. UsageError `link-used`, `link-expired`, or `link-unknown` for one that is long gone or never was."""
+        """Exchange a link's secret for a new session.
+
+        Raises UsageError: `link-used`, `link-expired`, or `link-unknown` if the link was never issued or has been discarded.
+        """
         key = hashed(secret)
         link = self._links.get(key)
         if link is None:
@@ -95,49 +100,49 @@ class WebSessions:
         self._links[key] = link._replace(used=True)
         ended = self.expire(now)
         while len(self._sessions) >= limit("web_sessions"):
-            going = _first_to_go(self._sessions)
-            del self._sessions[going]
-            ended += (going,)
+            evicted = _first_to_go(self._sessions)
+            del self._sessions[evicted]
+            ended += (evicted,)
         cookie = self._secret()
         session = WebSession(hashed(cookie), link.who, now, now + limit("web_session_seconds"))
         self._sessions[session.id] = session
         return OpenedSession(cookie, session, ended)
 
     def find(self, secret: str, now: float) -> WebSession | None:
-        """The session of a cookie; None if there is none any more."""
+        """Return the session for a cookie's secret, or None if it is unknown or has expired."""
         session = self._sessions.get(hashed(secret))
         return session if session is not None and session.lasts(now) else None
 
     def held(self, now: float) -> tuple[WebSession, ...]:
-        """The sessions whose time is not over, in the order in which they began."""
+        """Return the unexpired sessions, oldest first."""
         return tuple(session for session in self._sessions.values() if session.lasts(now))
 
     def end(self, session_id: str) -> bool:
-        """End a session; whether there was one."""
+        """End a session and return whether it existed."""
         return self._sessions.pop(session_id, None) is not None
 
     def forget_links(self) -> None:
-        """Let no link open a session that was given out before."""
+        """Invalidate all links issued so far."""
         self._links.clear()
 
     def expire(self, now: float) -> tuple[str, ...]:
-        """Forget the sessions whose time is over; their ids."""
-        over = tuple(key for key, session in self._sessions.items() if not session.lasts(now))
-        for key in over:
+        """Remove the expired sessions and return their ids."""
+        expired = tuple(key for key, session in self._sessions.items() if not session.lasts(now))
+        for key in expired:
             del self._sessions[key]
-        return over
+        return expired
 
     def _secret(self) -> str:
         return base64.urlsafe_b64encode(self._random(SECRET_BYTES)).decode().rstrip("=")
 
 
 def hashed(secret: str) -> str:
-    """The name under which a secret is known."""
+    """Return the hash under which a secret is stored."""
     return hashlib.sha256(secret.encode(errors="replace")).hexdigest()
 
 
 def _first_to_go(held: Mapping[str, _Link] | Mapping[str, WebSession]) -> str:
-    """The oldest of the user who holds the most: whoever asks for many takes nothing from others."""
-    counts = Counter(each.who.uid for each in held.values())
-    most = max(counts.values())
-    return next(key for key, each in held.items() if counts[each.who.uid] == most)
+    """Return the key of the oldest entry of the user with the most entries, so that a heavy user does not evict other users."""
+    counts = Counter(entry.who.uid for entry in held.values())
+    highest = max(counts.values())
+    return next(key for key, entry in held.items() if counts[entry.who.uid] == highest)

@@ -1,1 +1,4 @@
-"""The HTTP API on the local unix socket: reads from memory, writes as edits, errors as problem documents (RFC 9457)."""
+"""The HTTP API on the local unix socket.
+
+Reads are served from memory, writes become edits, and errors are returned as problem documents (RFC 9457).
+"""

@@ -1,4 +1,7 @@
-"""The application: the table of operations as routes, access checked in one place, the OpenAPI document made from the same table."""
+"""The ASGI application of the HTTP API.
+
+The routes and the OpenAPI document are both generated from one table of operations. Access is checked in one place, `_Endpoint`.
+"""
 
 from functools import cache, partial
 from typing import Any
@@ -79,21 +82,21 @@ OPERATIONS: tuple[Operation, ...] = (
 
 
 def make_app(node: Node) -> Starlette:
-    """The application of one node."""
+    """Build the ASGI application for a node."""
     by_path: dict[str, dict[str, Operation]] = {}
     for operation in OPERATIONS:
         by_path.setdefault(operation.path, {})[operation.method] = operation
         if operation.digest and operation.body is not None:
-            decoder_of(operation.body)  # the first edit does not wait for it
-    start = CatchingUp(lambda: is_caught_up(node.runner.engine))
-    routes = [Route(_route(path), _Endpoint(node, operations, start), methods=list(operations)) for path, operations in by_path.items()]
+            decoder_of(operation.body)  # build the decoder now, so that the first edit does not wait for it
+    gate = CatchingUp(lambda: is_caught_up(node.runner.engine))
+    routes = [Route(_route(path), _Endpoint(node, operations, gate), methods=list(operations)) for path, operations in by_path.items()]
     app = Starlette(exception_handlers={PathmeshError: pathmesh_error, HTTPException: http_error, Exception: unforeseen})
     app.router = _Router(routes)
     return app
 
 
 class _Router(Router):
-    """Looks an address without parameters up: Starlette would try the pattern of each route before it."""
+    """A router that finds paths without parameters in a dictionary. Starlette would try each route's pattern in turn."""
 
     def __init__(self, routes: list[Route]) -> None:
         super().__init__(routes)
@@ -105,12 +108,16 @@ class _Router(Router):
 
 
 def _route(path: str) -> str:
-    """The pattern of an address. A LUN may be named by a path, as /dev/mapper/vmpool-a: an address with more behind it comes before."""
+    """Return the Starlette route pattern for an API path.
+
+    A LUN may be identified by a device path such as /dev/mapper/vmpool-a, so `{wwid}` also matches slashes. Routes with further
+    segments after `{wwid}` must therefore be listed first.
+    """
     return path.replace("{wwid}", "{wwid:any}")
 
 
 class _AnyText(PathConvertor):
-    """Starlette's own `path` ends at a line end, and a name that was read from a file may bring its own."""
+    """A path convertor that also matches newlines, which a name read from a file may contain. Starlette's `path` does not."""
 
     regex = "(?s:.*)"
 
@@ -119,7 +126,10 @@ register_url_convertor("any", _AnyText())
 
 
 class _Endpoint:
-    """One path's operations as an ASGI application: Starlette's own wrapping of functions costs a fifth of a small request."""
+    """The ASGI application that checks access and dispatches the operations of one path.
+
+    Starlette's own function wrapper is avoided because it accounts for a fifth of the time of a small request.
+    """
 
     def __init__(self, node: Node, operations: dict[str, Operation], start: CatchingUp) -> None:
         self._node = node
@@ -142,7 +152,7 @@ class _Endpoint:
             with acting_for(people.name(client.uid)):
                 await self._answer(operation, request, send)
         finally:
-            if operation.digest:  # an edit does not wait for its line
+            if operation.digest:  # defer the audit log line, so that it does not delay the edit
                 self._node.news.afterwards(partial(_note_write, operation, request, client))
 
     async def _answer(self, operation: Operation, request: Request, send: Send) -> None:
@@ -154,13 +164,13 @@ class _Endpoint:
 
 
 def _note_write(operation: Operation, request: Request, client: Client) -> None:
-    by = {"session": client.session} if client.session else {}
-    _log.info("write", method=operation.method, path=masked(request.scope["path"]), uid=client.uid, pid=client.pid, **by)
+    session = {"session": client.session} if client.session else {}
+    _log.info("write", method=operation.method, path=masked(request.scope["path"]), uid=client.uid, pid=client.pid, **session)
 
 
 @cache
 def openapi() -> dict[str, Any]:
-    """The OpenAPI 3.1 document of the table."""
+    """Generate the OpenAPI 3.1 document from `OPERATIONS`."""
     bodies = [o.body for o in OPERATIONS if o.body is not None]
     _, components = msgspec.json.schema_components(bodies, ref_template="#/components/schemas/{name}")
     paths: dict[str, dict[str, Any]] = {}
@@ -181,7 +191,7 @@ def _describe(operation: Operation, path: str) -> dict[str, Any]:
     if operation.digest:
         parameters.append({"name": "If-Match", "in": "header", "required": True, "schema": {"type": "string"}})
     parameters += [{"name": name, "in": "query", "schema": {"type": kind.value}} for name, kind in operation.query]
-    described: dict[str, Any] = {
+    description: dict[str, Any] = {
         "summary": operation.summary,
         "parameters": parameters,
         "responses": {
@@ -195,5 +205,5 @@ def _describe(operation: Operation, path: str) -> dict[str, Any]:
     if operation.text and operation.method != "GET":
         content["text/plain"] = {"schema": {"type": "string"}}
     if content:
-        described["requestBody"] = {"content": content}
-    return described
+        description["requestBody"] = {"content": content}
+    return description

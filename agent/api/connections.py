@@ -1,4 +1,4 @@
-"""The connections to the local socket: each user has a share of them, and who is beyond it is told so."""
+"""Per-user connection quotas on the local socket. A client that exceeds its quota receives a 503 response."""
 
 import os
 from http import HTTPStatus
@@ -15,20 +15,23 @@ from store.limits import limit
 
 
 class Door:
-    """What the connections of one socket share."""
+    """Admission control, shared by all connections to one socket."""
 
     def __init__(self, admin_group: str) -> None:
         hint = "end a program that holds them (`ss -xp` names it), or try again"
         self.shares = Shares(limit("api_clients"), "connections", code="too-many-clients", hint=hint)
         self.refused: list[LocalProtocol] = []
-        """Those that were refused and have not hung up yet, the oldest first."""
+        """Refused connections that the client has not closed yet, oldest first."""
         self._admin_group = admin_group
         self._gid_at_start = name_service.group_id(admin_group)
         for uid in (0, os.geteuid()):
             people.expect(uid)
 
     def admit(self, client: Client) -> Holder:
-        """Take a place for the client, without waiting for the name service. UsageError `too-many-clients`."""
+        """Reserve a connection slot for the client, without waiting for the name service.
+
+        Raises UsageError `too-many-clients` if the client's quota is used up.
+        """
         holder = holder_of(client, name_service.names.last_gid(self._admin_group, self._gid_at_start))
         self.shares.take(holder)
         if holder.rank is not Rank.READER:
@@ -37,15 +40,16 @@ class Door:
 
 
 class LocalProtocol(PatientProtocol):
-    """A connection to the local socket: it remembers who connected (`client` in the request's state).
+    """A connection to the local socket. The peer's credentials are stored as `client` in the request state.
 
-    It holds its place until it is closed and its requests have ended: who asks and hangs up does not get more work done at a time.
+    The connection occupies its quota slot until it is closed and all its requests have finished. A client therefore cannot get more
+    concurrent work done by sending a request and disconnecting.
     """
 
     door: ClassVar[Door]
     _holder: Holder | None = None
     _uses = 1
-    """The connection itself, and its requests that are being answered."""
+    """One reference for the connection itself, plus one for each request in progress."""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
@@ -53,8 +57,8 @@ class LocalProtocol(PatientProtocol):
         self.app_state = {**self.app_state, "client": client}
         try:
             self._holder = self.door.admit(client)
-        except UsageError as fault:
-            self._refuse(fault)
+        except UsageError as error:
+            self._refuse(error)
         else:
             self.app = self._answer
 
@@ -64,7 +68,7 @@ class LocalProtocol(PatientProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         super().connection_lost(exc)
-        self.app = self.config.loaded_app  # no cycle is left for the garbage collector
+        self.app = self.config.loaded_app  # break the reference cycle
         if self in self.door.refused:
             self.door.refused.remove(self)
         self._release()
@@ -83,11 +87,14 @@ class LocalProtocol(PatientProtocol):
             self._holder = None
 
     def _refuse(self, fault: UsageError) -> None:
-        """Answer at once, and stay as long as a head is waited for: most clients read no answer if they could not send their request."""
-        answer = problem(HTTPStatus.SERVICE_UNAVAILABLE, fault.code, fault.message, fault.hint)
-        head = [b"HTTP/1.1 503 Service Unavailable", b"connection: close", *(b": ".join(header) for header in answer.raw_headers)]
-        self.transport.write(b"\r\n".join([*head, b"", answer.body]))
-        if self.transport.is_closing():  # the client has gone already
+        """Send a 503 response immediately, but keep the connection open until the request head timeout.
+
+        Most clients do not read the response if sending their request fails.
+        """
+        response = problem(HTTPStatus.SERVICE_UNAVAILABLE, fault.code, fault.message, fault.hint)
+        head = [b"HTTP/1.1 503 Service Unavailable", b"connection: close", *(b": ".join(header) for header in response.raw_headers)]
+        self.transport.write(b"\r\n".join([*head, b"", response.body]))
+        if self.transport.is_closing():  # the client has already disconnected
             return
         self.transport.write_eof()
         self.door.refused.append(self)
@@ -96,7 +103,7 @@ class LocalProtocol(PatientProtocol):
 
 
 def local_protocol(admin_group: str) -> type[LocalProtocol]:
-    """The protocol of one socket, with a door of its own: uvicorn takes a class."""
+    """Return a protocol class with its own `ConnectionGate` for one socket. uvicorn requires a class, not an instance."""
 
     class OfOneSocket(LocalProtocol):
         door = Door(admin_group)

@@ -1,4 +1,4 @@
-"""Every fault as a problem document (RFC 9457): one place that maps our errors to HTTP."""
+"""The mapping from exceptions to HTTP status codes and problem documents (RFC 9457)."""
 
 from http import HTTPStatus
 from typing import Any
@@ -37,7 +37,7 @@ _OF_THE_TABLE = {
     OUTCOME_UNKNOWN: HTTPStatus.INSUFFICIENT_STORAGE,
     STORAGE_FAILED: HTTPStatus.INSUFFICIENT_STORAGE,
 }
-"""Codes that nodes say elsewhere too, with the words of the one table."""
+"""HTTP statuses of codes that are also used outside the API. Their descriptions come from the shared code table."""
 
 CODES: dict[str, tuple[HTTPStatus, str]] = {
     **{code: (status, TABLE[code].words) for code, status in _OF_THE_TABLE.items()},
@@ -69,13 +69,13 @@ CODES: dict[str, tuple[HTTPStatus, str]] = {
     "too-many-streams": (HTTPStatus.SERVICE_UNAVAILABLE, "the user's share of the streams of events is taken"),
     "log-full": (HTTPStatus.INSUFFICIENT_STORAGE, "the log of edits is full"),
 }
-"""Codes whose status says more than their class does, with what they mean."""
+"""The HTTP status and description of each code that needs a more specific status than its exception class implies."""
 
 
 def status_of(fault: PathmeshError) -> HTTPStatus:
-    """The status for an error: by its code, else by its class."""
-    if (known := CODES.get(fault.code)) is not None:
-        return known[0]
+    """Return the HTTP status for an error, chosen by its code if that is listed and otherwise by its class."""
+    if (entry := CODES.get(fault.code)) is not None:
+        return entry[0]
     if isinstance(fault, ConflictError):
         return HTTPStatus.CONFLICT
     if isinstance(fault, UsageError):
@@ -84,7 +84,7 @@ def status_of(fault: PathmeshError) -> HTTPStatus:
 
 
 def problem(status: HTTPStatus, code: str, message: str, hint: str = "", **more: Any) -> Response:
-    """A problem document."""
+    """Build a problem document response. Additional keyword arguments become additional members of the document."""
     body = {
         "type": f"about:blank#{code}",
         "title": status.phrase,
@@ -93,30 +93,30 @@ def problem(status: HTTPStatus, code: str, message: str, hint: str = "", **more:
         "detail": message,
         "hint": hint,
     } | more
-    # A refused stream that stayed connected would still hold one of its user's places.
+    # Close a refused stream's connection. Otherwise it would still occupy one of its user's connection slots.
     headers = {"connection": "close"} if code == "too-many-streams" else None
     return Response(msgspec.json.encode(body), status.value, headers, media_type="application/problem+json")
 
 
 async def pathmesh_error(_: Request, fault: Exception) -> Response:
-    """Starlette's handler for our errors."""
+    """Convert a `PathmeshError` to a problem document. This is a Starlette exception handler."""
     assert isinstance(fault, PathmeshError)
-    more: dict[str, Any] = {}
+    extra: dict[str, Any] = {}
     if isinstance(fault, StaleDigest):
-        more["digest"] = fault.current
+        extra["digest"] = fault.current
     elif isinstance(fault, ConflictOpen):
-        more["key"] = fault.key
+        extra["key"] = fault.key
     elif isinstance(fault, ChangedSince):
-        more["key"], more["edit"] = fault.key, fault.edit
+        extra["key"], extra["edit"] = fault.key, fault.edit
     elif isinstance(fault, Refused):
-        more["problems"] = [problem_json(p) for p in fault.problems]
+        extra["problems"] = [problem_json(p) for p in fault.problems]
     elif isinstance(fault, InvalidText):
-        more["problems"] = [problem_json(Problem(fault.code, "", str(i), line=i.line, column=i.column)) for i in fault.issues]
-    return problem(status_of(fault), fault.code, fault.message, fault.hint, **more)
+        extra["problems"] = [problem_json(Problem(fault.code, "", str(i), line=i.line, column=i.column)) for i in fault.issues]
+    return problem(status_of(fault), fault.code, fault.message, fault.hint, **extra)
 
 
 async def unforeseen(request: Request, fault: Exception) -> Response:
-    """Starlette's handler for a fault of the program: logged with its place, told without it."""
+    """Handle an unexpected exception. The traceback is logged but is not sent to the client."""
     log.error("request failed", method=request.method, path=request.url.path, exc_info=fault)
     return problem(
         HTTPStatus.INTERNAL_SERVER_ERROR,
@@ -127,9 +127,9 @@ async def unforeseen(request: Request, fault: Exception) -> Response:
 
 
 async def http_error(_: Request, fault: Exception) -> Response:
-    """Starlette's own refusals: unknown path, method not allowed."""
+    """Convert Starlette's own errors (unknown path, method not allowed) to problem documents."""
     status = HTTPStatus(getattr(fault, "status_code", 500))
     code = {404: "not-found", 405: "method-not-allowed"}.get(status.value, "refused")
-    answer = problem(status, code, status.description or status.phrase, "GET /v1/openapi.json lists what there is")
-    answer.headers.update(getattr(fault, "headers", None) or {})  # a 405 says which methods there are
-    return answer
+    response = problem(status, code, status.description or status.phrase, "GET /v1/openapi.json lists what there is")
+    response.headers.update(getattr(fault, "headers", None) or {})  # a 405 carries the Allow header
+    return response

@@ -1,4 +1,7 @@
-"""Server-sent events to one reader, by the HTML standard (https://html.spec.whatwg.org/multipage/server-sent-events.html)."""
+"""A streaming response that sends server-sent events to one client.
+
+See the HTML standard: https://html.spec.whatwg.org/multipage/server-sent-events.html
+"""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -15,21 +18,23 @@ _log = structlog.get_logger("api")
 
 
 def sent_event(data: str, *, kind: str, cursor: int | None = None) -> bytes:
-    """One event as it is sent; `data` is one line."""
-    place = "" if cursor is None else f"id: {cursor}\n"
-    return f"{place}event: {kind}\ndata: {data}\n\n".encode()
+    """Encode one server-sent event. `data` must be a single line."""
+    id_line = "" if cursor is None else f"id: {cursor}\n"
+    return f"{id_line}event: {kind}\ndata: {data}\n\n".encode()
 
 
 class _TakesNothing(Exception):
-    """The reader has taken nothing for too long."""
+    """The client has not accepted any data within the send timeout."""
 
 
 class EventStream(StreamingResponse):
-    """Sends what `told` yields as it comes, and a comment whenever nothing came for `beat_seconds`.
+    """A response that sends each chunk from `events` as it arrives, and a keep-alive comment after `keepalive_seconds` of silence.
 
-    It ends with `told`, or once the reader has gone. A reader that takes nothing for `send_seconds` is disconnected: it goes on where it
-    was when it comes again. `told` is closed at the end; a HEAD request does not begin it. `place` is held all the while; it may refuse
-    before anything is sent.
+    The response ends when `events` is exhausted or the client disconnects. A client that accepts no data for `send_seconds` is
+    disconnected, and can resume from its last event when it reconnects. `events` is always closed at the end, and is not started
+    for a HEAD request.
+
+    The `slot` context manager is held for the whole response. It may reject the request before anything is sent.
     """
 
     def __init__(
@@ -47,41 +52,41 @@ class EventStream(StreamingResponse):
 
     async def _stream(self, scope: Scope, receive: Receive, send: Send) -> None:
         await send({"type": "http.response.start", "status": self.status_code, "headers": self.raw_headers})
-        gone = asyncio.create_task(_gone(receive))
+        disconnected = asyncio.create_task(_gone(receive))
         try:
             if scope["method"] != "HEAD":
-                await self._send_all(send, gone)
-            if not gone.done():
+                await self._send_all(send, disconnected)
+            if not disconnected.done():
                 await send({"type": "http.response.body", "body": b"", "more_body": False})
         except _TakesNothing:
             _log.info("a reader of events takes nothing: disconnected")
             scope["state"]["abort"]()
-            await asyncio.wait({gone}, timeout=1)
+            await asyncio.wait({disconnected}, timeout=1)
         finally:
-            await _end(gone)
+            await _end(disconnected)
             await self._told.aclose()
 
-    async def _send_all(self, send: Send, gone: asyncio.Task[None]) -> None:
-        """Until there is no more, or nobody reads; _TakesNothing if the reader is stuck."""
-        coming = asyncio.create_task(self._next())
+    async def _send_all(self, send: Send, disconnected: asyncio.Task[None]) -> None:
+        """Send events until there are no more or the client disconnects. Raises `_ClientStalled` if the client stops reading."""
+        next_chunk = asyncio.create_task(self._next())
         try:
             while True:
-                await asyncio.wait({coming, gone}, timeout=self._beat_seconds, return_when=asyncio.FIRST_COMPLETED)
-                if gone.done():
+                await asyncio.wait({next_chunk, disconnected}, timeout=self._beat_seconds, return_when=asyncio.FIRST_COMPLETED)
+                if disconnected.done():
                     return
                 data = _BEAT
-                if coming.done():
-                    data = coming.result()
+                if next_chunk.done():
+                    data = next_chunk.result()
                     if not data:
                         return
-                    coming = asyncio.create_task(self._next())
+                    next_chunk = asyncio.create_task(self._next())
                 try:
                     async with asyncio.timeout(self._send_seconds):
                         await send({"type": "http.response.body", "body": data, "more_body": True})
                 except TimeoutError:
                     raise _TakesNothing from None
         finally:
-            await _end(coming)
+            await _end(next_chunk)
 
     async def _next(self) -> bytes:
         return await anext(self._told, b"")
@@ -93,6 +98,6 @@ async def _gone(receive: Receive) -> None:
 
 
 async def _end(task: asyncio.Task[bytes] | asyncio.Task[None]) -> None:
-    """Cancel the task if it runs, and wait until it has ended."""
+    """Cancel the task if it is still running, and wait for it to finish."""
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

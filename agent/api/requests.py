@@ -1,4 +1,4 @@
-"""What handlers take from a request: bodies within their limits, digests, flags, and who asks."""
+"""Request parsing for API handlers: size-limited bodies, `If-Match` digests and query parameters. Also builds JSON responses."""
 
 import asyncio
 import re
@@ -31,7 +31,7 @@ _NO_QUERY = QueryParams()
 
 
 class ApiRequest(Request):
-    """A request that parses no query where there is none."""
+    """A request that skips query parsing when the query string is empty."""
 
     @property
     def query_params(self) -> QueryParams:
@@ -40,12 +40,12 @@ class ApiRequest(Request):
 
 @cache
 def decoder_of(kind: type) -> msgspec.json.Decoder[Any]:
-    """What reads a JSON body of this type. Making it takes much longer than using it."""
+    """Return the JSON decoder for a body type. Decoders are cached because building one takes much longer than using it."""
     return msgspec.json.Decoder(kind)
 
 
 async def body_bytes(request: Request, most: int) -> bytes:
-    """The whole body; UsageError `request-too-large` beyond `most` bytes, without reading further."""
+    """Read the whole body. Stops reading and raises UsageError `request-too-large` if the body exceeds `max_bytes`."""
     declared = request.headers.get("content-length", "0")
     if declared.isdigit() and int(declared) > most:
         raise _too_large(most)
@@ -62,7 +62,10 @@ async def body_bytes(request: Request, most: int) -> bytes:
 
 
 async def body_as(request: Request, kind: type[_Body], *, most: int | None = None) -> _Body:
-    """The JSON body as a typed structure; UsageError `malformed` names the field, `unsupported-type` if it is said to be something else."""
+    """Read the JSON body and decode it as `kind`.
+
+    Raises UsageError: `malformed`, which names the offending field, or `unsupported-type` if the content type is not JSON.
+    """
     _check_type(request, "application/json")
     data = (await body_bytes(request, most or limit("request_bytes"))).removeprefix(BOM_UTF8)
     try:
@@ -76,9 +79,9 @@ class _Reason(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def check_no_body(request: Request, known: Collection[Query]) -> None:
-    """UsageError `malformed` for a body that the operation would not read: a `dry_run` in it must not write.
+    """Raise UsageError `malformed` if an operation without a body receives one. An ignored `dry_run` must not cause a write.
 
-    A reason alone is no such one if the query takes it (`known`): see `reason_of`.
+    A body that contains only a reason is accepted if `parameters` includes `reason`. See `request_reason`.
     """
     data = (await body_bytes(request, limit("request_bytes"))).removeprefix(BOM_UTF8).strip()
     if data in (b"", b"{}"):
@@ -95,49 +98,58 @@ async def check_no_body(request: Request, known: Collection[Query]) -> None:
 
 
 def reason_of(request: Request) -> str:
-    """Why a write without a JSON body of its own is made: as the address says, or else a body that says only this."""
+    """Return the reason for a write that has no JSON body type. The query parameter takes precedence over a reason-only body."""
     return str(request.query_params.get("reason") or getattr(request.state, "reason", ""))
 
 
 async def body_text(request: Request, own_words: OwnWords) -> str:
-    """The body as text of a kind; UsageError `malformed` with the places that are none, `unsupported-type` if it is not `text/plain`."""
+    """Read the body as text in a known format.
+
+    Raises UsageError: `malformed` with the positions of undecodable input, or `unsupported-type` unless the body is `text/plain`.
+    """
     return await asyncio.to_thread(settled, await body_undecided(request), own_words)
 
 
 async def body_undecided(request: Request) -> str:
-    """The same for a text whose kind follows from its content: `store.text_decoding.settled` reads what is left of it."""
+    """Read a `text/plain` body whose format must be detected from its content.
+
+    The text is only partly decoded. Finish decoding it with `store.text_decoding.settled`.
+    """
     _check_type(request, "text/plain")
     return undecided(await body_bytes(request, limit("document_request_bytes")))
 
 
 def with_plain_query(scope: Scope) -> Scope:
-    """The same request, its query in the plain form that everybody reads alike, whatever bytes the client put into the address.
+    """Return the scope with a canonically encoded query string, so that every parser reads it the same way.
 
-    UsageError `malformed` for one that is not UTF-8, outside of a reason.
+    The client may have sent arbitrary bytes. Raises UsageError `malformed` if any parameter other than `reason` is not UTF-8.
     """
     query: bytes = scope["query_string"]
     if query.isascii() and b"%" not in query:
         return scope
-    found = parse_qsl(query.decode("utf-8", "surrogateescape"), keep_blank_values=True, errors="surrogateescape")
-    said = [(name, comment(text) if name == "reason" else text) for name, text in found]
-    for name, text in said:
+    raw_pairs = parse_qsl(query.decode("utf-8", "surrogateescape"), keep_blank_values=True, errors="surrogateescape")
+    pairs = [(name, comment(text) if name == "reason" else text) for name, text in raw_pairs]
+    for name, text in pairs:
         if has_bytes(name + text):
             raise UsageError(f"query parameter '{written_out(name[:40])}': '{written_out(text[:40])}' is not UTF-8", code="malformed")
-    return {**scope, "query_string": urlencode(said).encode()}
+    return {**scope, "query_string": urlencode(pairs).encode()}
 
 
 def wants_text(request: Request) -> bool:
-    """Whether the client asked for plain text."""
+    """Return whether the client asked for plain text."""
     return "text/plain" in request.headers.get("accept", "")
 
 
 def sends_text(request: Request) -> bool:
-    """Whether the body is plain text (else JSON); UsageError `unsupported-type` for anything else."""
+    """Return True for a plain text body and False for JSON. Raises UsageError `unsupported-type` for any other type."""
     return _check_type(request, "application/json", "text/plain") == "text/plain"
 
 
 def digest_of(request: Request) -> str:
-    """The digest in `If-Match`; UsageError `digest-required` (428) without one, `malformed` if it is none."""
+    """Return the digest in the `If-Match` header.
+
+    Raises UsageError: `digest-required` (428) if the header is missing, or `malformed` if it does not contain a digest.
+    """
     header = request.headers.get("if-match")
     if header is None:
         raise UsageError(
@@ -145,20 +157,20 @@ def digest_of(request: Request) -> str:
             code="digest-required",
             hint="read first: the ETag is the digest",
         )
-    found = _ETAG.fullmatch(header.strip())
-    if found is None:
+    match = _ETAG.fullmatch(header.strip())
+    if match is None:
         raise UsageError(f"If-Match: {header[:80]!r} is no digest in double quotes", code="malformed")
-    return found[1]
+    return match[1]
 
 
 def flag(request: Request, name: str) -> bool:
-    """A query parameter that is true or false; absent = false."""
+    """Return a boolean query parameter, or False if it is absent."""
     query = request.query_params
     return name in query and _truth(name, query[name])
 
 
 def whole(request: Request, name: str, default: int, most: int, *, least: int = 1) -> int:
-    """A whole-number query parameter from `least` to `most`."""
+    """Return an integer query parameter, which must be between `least` and `maximum` inclusive."""
     text = request.query_params.get(name)
     if text is None:
         return default
@@ -168,39 +180,39 @@ def whole(request: Request, name: str, default: int, most: int, *, least: int = 
 
 
 def check_query(request: Request, known: Collection[Query]) -> None:
-    """UsageError `malformed` for a query that could mean something else than what would be done.
+    """Raise UsageError `malformed` if the query might not do what the client intended.
 
-    That is a parameter which the operation does not know (a misspelt `dry_run` must not write), one that is said twice with two values,
-    and a flag that is neither true nor false.
+    This rejects unknown parameters (a misspelt `dry_run` must not cause a write), parameters repeated with different values, and
+    flags that are neither true nor false.
     """
     if not request.scope["query_string"]:
         return
     kinds = dict(known)
-    said: dict[str, str] = {}
+    values: dict[str, str] = {}
     for name, text in request.query_params.multi_items():
         if name not in kinds:
             expected = f"expected {' or '.join(kinds)}" if kinds else "this operation has none"
             raise UsageError(f"query parameter {name[:40]!r}: {expected}", code="malformed")
-        if said.setdefault(name, text) != text:
-            raise UsageError(f"{name}: said twice, {said[name][:40]!r} and {text[:40]!r}", code="malformed")
+        if values.setdefault(name, text) != text:
+            raise UsageError(f"{name}: said twice, {values[name][:40]!r} and {text[:40]!r}", code="malformed")
         if kinds[name] is ParameterKind.FLAG:
             _truth(name, text)
 
 
 def _truth(name: str, text: str) -> bool:
-    """What a flag's text says; without a value (`?dry_run`, `?dry_run=`) it is true."""
-    said = truth(text) if text else True
-    if said is None:
+    """Parse the value of a flag. A flag without a value (`?dry_run`, `?dry_run=`) is true."""
+    value = truth(text) if text else True
+    if value is None:
         raise UsageError(f"{name}: {text[:40]!r} is not true or false", code="malformed")
-    return said
+    return value
 
 
 def _check_type(request: Request, *known: str) -> str:
-    """The body's media type, one of `known`; without a header it counts as the first."""
-    kind = request.headers.get("content-type", known[0]).partition(";")[0].strip().lower()
-    if kind not in known:
-        raise UsageError(f"content type {kind[:80]!r}: send {' or '.join(known)}", code="unsupported-type")
-    return kind
+    """Return the body's media type, which must be one of `accepted`. A missing header counts as the first accepted type."""
+    media_type = request.headers.get("content-type", known[0]).partition(";")[0].strip().lower()
+    if media_type not in known:
+        raise UsageError(f"content type {media_type[:80]!r}: send {' or '.join(known)}", code="unsupported-type")
+    return media_type
 
 
 def _too_large(most: int) -> UsageError:
@@ -211,10 +223,10 @@ _encoder = msgspec.json.Encoder()
 
 
 def json_response(body: Any, headers: Mapping[str, str] | None = None) -> Response:
-    """A 200 with a JSON body."""
+    """Return a 200 response with a JSON body."""
     return Response(_encoder.encode(body), 200, headers, "application/json")
 
 
 def etag(digest: str) -> dict[str, str]:
-    """The header that carries a digest."""
+    """Return the `ETag` header for a digest."""
     return {"etag": f'"{digest}"'}

@@ -1,4 +1,4 @@
-"""The table of operations: method, path, handler, and what the OpenAPI document says of each."""
+"""The types that declare an API operation: its method, path, handler, access level and OpenAPI description."""
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -12,7 +12,7 @@ from agent.node import Node
 
 
 class ParameterKind(Enum):
-    """What a query parameter is, in the words of JSON Schema."""
+    """The JSON Schema type of a query parameter."""
 
     TEXT = "string"
     NUMBER = "integer"
@@ -29,13 +29,13 @@ class Query(NamedTuple):
 DRY = (Query("dry_run", ParameterKind.FLAG),)
 DRY_REASON = (*DRY, Query("reason"))
 PREVIEW = (Query("preview", ParameterKind.FLAG),)
-"""The query parameters of writes; `preview` asks a dry run what the nodes would write."""
+"""Query parameters shared by writes. With `preview`, a dry run also returns the files that the nodes would write."""
 
 Handler = Callable[[Node, Request], Awaitable[Response]]
 
 
 class Access(Enum):
-    """Who may call an operation."""
+    """The access level that an operation requires."""
 
     READ = "whoever may connect"
     WRITE = "root, the agent's user, members of the admin group"
@@ -43,11 +43,13 @@ class Access(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One method on one path.
+    """One HTTP method on one path.
 
-    `body` is the JSON body's type, None if there is none; `text` says that plain text is taken or given too; `digest` that the digest it
-    was made from is asked for; `query` are the query parameters that it knows: any other is refused. `at_once`: it does not wait
-    for a node that has just started to catch up.
+    - `body`: the type of the JSON body, or None if there is no JSON body.
+    - `text`: the operation also accepts or returns plain text.
+    - `digest`: the request must carry the digest that it is based on in `If-Match`.
+    - `query`: the accepted query parameters. Any other parameter is rejected.
+    - `skip_startup_gate`: the operation does not wait for a newly started node to catch up.
     """
 
     method: str

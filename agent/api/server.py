@@ -1,4 +1,4 @@
-"""The local socket and the HTTP server on it."""
+"""The local unix socket and the uvicorn server that listens on it."""
 
 import asyncio
 import contextlib
@@ -21,35 +21,36 @@ from store.limits import limit
 
 
 def bind_socket(settings: ApiSettings) -> socket.socket:
-    """Bind the local socket with its mode and group before anybody can connect.
+    """Bind the local socket, and set its mode and group before any client can connect.
 
-    A socket file that nobody answers on is replaced. Raises UnavailableError: `socket-in-use` (an agent answers there), `socket-failed`.
+    A stale socket file is replaced. Raises UnavailableError: `socket-in-use` if another agent is listening, or `socket-failed`.
     """
     path = settings.socket
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         _remove_dead(path)
-        bound = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        before = os.umask(0o777)
+        listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        old_umask = os.umask(0o777)
         try:
-            bound.bind(str(path))
+            listener.bind(str(path))
         finally:
-            os.umask(before)
+            os.umask(old_umask)
         if (gid := group_id(settings.group)) is not None:
-            with contextlib.suppress(PermissionError):  # an agent that is not root may not give its socket away
+            with contextlib.suppress(PermissionError):  # a non-root agent may not be allowed to change the group
                 os.chown(path, -1, gid)
         path.chmod(settings.mode)
-        bound.listen(limit("api_clients"))
-    except OSError as fault:
-        place = f"{fault.filename}: " if fault.filename else ""
+        listener.listen(limit("api_clients"))
+    except OSError as error:
+        prefix = f"{error.filename}: " if error.filename else ""
         raise UnavailableError(
-            f"{path}: the local socket cannot be made: {place}{fault.strerror}",
+            f"{path}: the local socket cannot be made: {prefix}{error.strerror}",
             code=SOCKET_FAILED,
         ) from None
-    return bound
+    return listener
 
 
 def _remove_dead(path: Path) -> None:
+    """Remove the socket file if no process is listening on it. Raises UnavailableError if it is in use or is not a socket."""
     try:
         if not stat.S_ISSOCK(path.lstat().st_mode):
             raise UnavailableError(f"{path}: exists and is not a socket", code=SOCKET_FAILED)
@@ -63,16 +64,16 @@ def _remove_dead(path: Path) -> None:
             path.unlink(missing_ok=True)
             return
         except (BlockingIOError, TimeoutError):
-            pass  # somebody listens there, and is only slow to accept
+            pass  # a process is listening but is slow to accept
     raise UnavailableError(f"{path}: another agent answers on this socket", code=SOCKET_IN_USE, hint="stop it, or set api.socket")
 
 
 class LocalServer(uvicorn.Server):
-    """uvicorn on the bound socket; signals are the daemon's business."""
+    """A uvicorn server for an already bound socket. It leaves signal handling to the agent."""
 
-    def __init__(self, config: uvicorn.Config, finishing: Callable[[], None]) -> None:
+    def __init__(self, config: uvicorn.Config, on_finish: Callable[[], None]) -> None:
         super().__init__(config)
-        self._finishing = finishing
+        self._finishing = on_finish
         self._finished = asyncio.Event()
 
     @contextlib.contextmanager
@@ -80,24 +81,28 @@ class LocalServer(uvicorn.Server):
         yield
 
     async def main_loop(self) -> None:
-        """Wait for `finish` instead of waking ten times a second: there is no date header to renew and no limit of requests."""
+        """Wait for `finish`. uvicorn wakes ten times a second for the date header and the request limit, but neither is used."""
         await self._finished.wait()
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        """Accept nobody more, and let those that have just connected ask: uvicorn would hang up on them."""
+        """Stop accepting connections, but let newly connected clients send one request. uvicorn would disconnect them."""
         for server in self.servers:
             server.close()
-        await asyncio.sleep(0)  # who was accepted in this turn of the loop is a connection in the next
+        await asyncio.sleep(0)  # a client accepted in this loop iteration only becomes a connection in the next
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(limit("last_request_ms") / 1000):
                 await asyncio.gather(
-                    *(self._last_request(each) for each in self.server_state.connections if isinstance(each, PatientProtocol))
+                    *(
+                        self._last_request(connection)
+                        for connection in self.server_state.connections
+                        if isinstance(connection, PatientProtocol)
+                    )
                 )
         await super().shutdown(sockets)
 
     @staticmethod
     async def _last_request(connection: PatientProtocol) -> None:
-        """Once the connection has brought a request, let it bring no other."""
+        """Wait for the connection's first request, then prevent further requests."""
         while not connection.transport.is_closing():
             if cast(object, connection.cycle) is not None:
                 connection.shutdown()
@@ -105,16 +110,16 @@ class LocalServer(uvicorn.Server):
             await asyncio.sleep(0.01)
 
     def finish(self) -> None:
-        """End serving: open requests get `timeout_graceful_shutdown` to end."""
+        """Stop serving. Requests in progress get `timeout_graceful_shutdown` seconds to complete."""
         self._finishing()
         self.should_exit = True
         self._finished.set()
 
 
-def make_server(app: ASGIApp, finishing: Callable[[], None] = lambda: None, *, protocol: type[PatientProtocol]) -> LocalServer:
-    """The server, not started: `serve(sockets=[…])` runs it, `finish` ends it; it calls `finishing` first, to end answers without end.
+def make_server(app: ASGIApp, on_finish: Callable[[], None] = lambda: None, *, protocol: type[PatientProtocol]) -> LocalServer:
+    """Create the server without starting it. Run it with `serve(sockets=[…])` and stop it with `finish`.
 
-    The `protocol` bounds the connections.
+    `finish` first calls `on_finish`, which must end any streaming responses. `protocol` enforces the connection limits.
     """
     return LocalServer(
         uvicorn.Config(
@@ -130,5 +135,5 @@ def make_server(app: ASGIApp, finishing: Callable[[], None] = lambda: None, *, p
             timeout_keep_alive=60,
             timeout_graceful_shutdown=2,
         ),
-        finishing,
+        on_finish,
     )

@@ -1,6 +1,6 @@
-"""Right after a start, requests wait a moment for the edits that this node missed.
+"""A short delay for API requests after startup, while the node fetches the edits that it missed.
 
-A write that is made without them conflicts with them. Reads wait too: a write names the digest that was read before it.
+A write made without those edits would conflict with them. Reads wait too, because a write is based on the digest of an earlier read.
 """
 
 import asyncio
@@ -15,13 +15,13 @@ LOOK_SECONDS = 0.01
 
 
 def is_caught_up(engine: Engine) -> bool:
-    """Whether this node is a member and lacks no edit for all that its peers say; the only member of a cluster lacks none."""
+    """Return whether this node is a member and has every edit that its peers report. A sole member is always caught up."""
     me = engine.member
-    return me is not None and (engine.caught_up or all(each.name == me.name for each in engine.replica.registry.active))
+    return me is not None and (engine.caught_up or all(member.name == me.name for member in engine.replica.registry.active))
 
 
 class CatchingUp:
-    """The time from now until the node is first `caught_up()`, `WAIT_SECONDS` at most. `clock` gives seconds."""
+    """A gate that opens permanently once `caught_up()` is true, or after `MAX_CATCH_UP_SECONDS`. `clock` returns seconds."""
 
     def __init__(self, caught_up: Callable[[], bool], clock: Callable[[], float] = time.monotonic) -> None:
         self._caught_up = caught_up
@@ -30,7 +30,7 @@ class CatchingUp:
         self._over = False
 
     async def wait(self) -> None:
-        """Return once that time is over."""
+        """Wait until the gate is open."""
         while not self._over:
             self._over = self._caught_up() or self._clock() >= self._began + WAIT_SECONDS
             if not self._over:

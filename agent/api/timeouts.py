@@ -1,4 +1,4 @@
-"""How long a client is waited for, and how much of a head is taken."""
+"""Timeouts and a request head size limit for HTTP connections."""
 
 import asyncio
 from typing import Any, cast
@@ -11,18 +11,20 @@ HEAD_SECONDS = limit("request_head_seconds")
 
 
 class PatientProtocol(HttpToolsProtocol):
-    """uvicorn's protocol, which also lets a handler drop the connection (`abort` in the request's state), and bounds what it waits for.
+    """uvicorn's HTTP protocol, extended with limits for slow clients and a way for handlers to drop the connection.
 
-    uvicorn itself lets a client that never finishes its request hold one of the few connections for ever, and takes heads of any size. Here
-    a head must be whole in time, however its bytes come, and so must the rest of a body that nobody waits for any more; a connection that
-    brings nothing is closed after a while.
+    uvicorn accepts request heads of any size, and lets a client that never finishes its request occupy a connection slot
+    indefinitely. This class requires the head to be complete by a deadline, however its bytes are split. The same deadline applies
+    to the remaining body of a request that has already been answered. Idle connections are closed after the keep-alive timeout.
+
+    A handler drops the connection by calling `abort` in the request state.
     """
 
     _owed: asyncio.TimerHandle | None = None
-    """Runs while the client owes a head, or the rest of a request that was answered already."""
+    """Runs while waiting for a request head, or for the rest of a request that has already been answered."""
     _in_head = False
     _unread = 0
-    """Bytes that came and are not of a body, since a request was whole."""
+    """The number of bytes received since the last complete request, excluding body bytes."""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
@@ -39,7 +41,7 @@ class PatientProtocol(HttpToolsProtocol):
         if self._unread > limit("request_head_bytes"):
             self.transport.abort()
             return
-        if self._in_head:  # most heads come whole, and need no timer
+        if self._in_head:  # most heads arrive in one piece and need no timer
             self._expect_rest()
         cycle = cast(RequestResponseCycle | None, self.cycle)  # None until the first head is complete
         if cycle is None or cycle.response_complete or cycle.more_body:

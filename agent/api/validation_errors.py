@@ -1,6 +1,6 @@
-"""What is wrong with a request's JSON and where, in words that do not depend on the decoder's.
+"""Error messages for invalid JSON request bodies, independent of the decoder's own wording.
 
-It is asked only after the decoder has refused a body, so it may take its time. It reads the same types as the decoder does.
+This code runs only after the decoder has rejected a body, so it need not be fast. It inspects the same types as the decoder.
 """
 
 import json
@@ -15,7 +15,7 @@ _QUOTED = 40
 
 
 def fault_of(data: bytes, kind: type) -> str:
-    """The first thing in this body that keeps it from being a `kind`: the place, what was sent, and what is expected there."""
+    """Describe the first reason why the body is not a valid `kind`: the location, what was sent and what was expected."""
     if utf16(data):
         return "UTF-16: JSON is sent as UTF-8"
     try:
@@ -24,14 +24,14 @@ def fault_of(data: bytes, kind: type) -> str:
             settled(text, len)
         value = json.loads(text, parse_constant=_refuse)
         json.dumps(value, ensure_ascii=False).encode()
-    except InvalidText as fault:
-        return fault.message
-    except UnicodeEncodeError as fault:
-        return f"half a character: {fault.object[fault.start : fault.start + 1]!a}"
-    except json.JSONDecodeError as fault:
-        if not text[fault.pos :].strip():
+    except InvalidText as error:
+        return error.message
+    except UnicodeEncodeError as error:
+        return f"half a character: {error.object[error.start : error.start + 1]!a}"
+    except json.JSONDecodeError as error:
+        if not text[error.pos :].strip():
             return "cut short: the JSON ends too early"
-        return f"no JSON at line {fault.lineno}, column {fault.colno}"
+        return f"no JSON at line {error.lineno}, column {error.colno}"
     except RecursionError:
         return "lists or objects nested too deeply"
     except ValueError:
@@ -44,36 +44,36 @@ def _refuse(constant: str) -> Never:
 
 
 def _faults(value: Any, kind: types.Type, place: str) -> Iterator[str]:
-    """What is wrong with `value` as a `kind`; nothing for types that no request has."""
+    """Yield a message for each way in which `value` does not match `kind`. Types that no request uses are not checked."""
     options = kind.types if isinstance(kind, types.UnionType) else (kind,)
-    fitting = [option for option in options if _fits(value, option)]
-    if not fitting:
+    matching = [option for option in options if _fits(value, option)]
+    if not matching:
         yield _at(place, f"{_sent(value)}, expected {' or '.join(map(_name, options))}")
         return
-    match fitting[0]:
+    match matching[0]:
         case types.StructType(fields=fields):
             yield from _field_faults(value, fields, place)
         case types.DictType(value_type=inner):
             for name, item in value.items():
                 yield from _faults(item, inner, _inside(place, name))
-        case types.ListType(item_type=inner, min_length=least, max_length=most):
-            yield from _size_faults(len(value), least, most, "entries", place)
+        case types.ListType(item_type=inner, min_length=minimum, max_length=maximum):
+            yield from _size_faults(len(value), minimum, maximum, "entries", place)
             for number, item in enumerate(value):
                 yield from _faults(item, inner, f"{place}[{number}]")
-        case types.StrType(min_length=least, max_length=most):
-            yield from _size_faults(len(value), least, most, "characters", place)
-        case types.IntType(ge=least, le=most):
-            yield from _size_faults(value, least, most, "", place)
+        case types.StrType(min_length=minimum, max_length=maximum):
+            yield from _size_faults(len(value), minimum, maximum, "characters", place)
+        case types.IntType(ge=minimum, le=maximum):
+            yield from _size_faults(value, minimum, maximum, "", place)
 
 
 def _field_faults(value: dict[str, Any], fields: tuple[types.Field, ...], place: str) -> Iterator[str]:
-    known = {field.encode_name: field for field in fields}
+    by_name = {field.encode_name: field for field in fields}
     for name, item in value.items():
-        if name in known:
-            yield from _faults(item, known[name].type, _inside(place, name))
+        if name in by_name:
+            yield from _faults(item, by_name[name].type, _inside(place, name))
         else:
-            yield _at(_inside(place, name), f"unknown field; known: {', '.join(known)}")
-    for name, field in known.items():
+            yield _at(_inside(place, name), f"unknown field; known: {', '.join(by_name)}")
+    for name, field in by_name.items():
         if field.required and name not in value:
             yield _at(_inside(place, name), "this field is missing")
 
@@ -132,9 +132,9 @@ def _sent(value: Any) -> str:
 
 
 def _inside(place: str, name: str) -> str:
-    """The place of a field; a name that a client made up is shown short and on one line."""
-    shown = name if name.isidentifier() and len(name) <= _QUOTED else ascii(name[:_QUOTED])
-    return f"{place}.{shown}" if place else shown
+    """Append a field name to a location. Unusual or long names from the client are escaped and truncated."""
+    label = name if name.isidentifier() and len(name) <= _QUOTED else ascii(name[:_QUOTED])
+    return f"{place}.{label}" if place else label
 
 
 def _at(place: str, fault: str) -> str:
