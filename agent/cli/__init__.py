@@ -1,4 +1,4 @@
-"""The command line, `pathmesh`: a thin and fast client of the agent's local API."""
+"""The `pathmesh` command line: a thin client of the agent's local API that starts quickly."""
 
 import gc
 import os
@@ -9,9 +9,10 @@ __all__ = ["main"]
 
 
 def main() -> NoReturn:
-    """Run the command line with the arguments of this process; the entry point of the installed program.
+    """Run the command line with this process's arguments. This is the entry point of the installed program.
 
-    Modules live as long as the process, so the collector is kept from searching them: while they are loaded, and at the end.
+    Modules live as long as the process, so garbage collection would scan them in vain. The collector is therefore disabled during
+    imports, and all objects are frozen before exit.
     """
     gc.disable()
     from agent.cli.fast_status import plain_agent, plain_status, run_agent, run_status

@@ -1,4 +1,4 @@
-"""`python -m agent.cli` is `pathmesh`."""
+"""Entry point for `python -m agent.cli`, which is equivalent to `pathmesh`."""
 
 from agent.cli import main
 

@@ -1,4 +1,4 @@
-"""The click classes that all commands are made of: global options anywhere, commands loaded when they are named."""
+"""Base classes for all click commands: global options in any position, lazy loading of commands, and usage errors."""
 
 import os
 import sys
@@ -15,15 +15,15 @@ from agent.cli.process import INTERRUPTED, run_command
 from store.text_decoding import argument, comment, has_bytes, written_out
 
 if TYPE_CHECKING:
-    WholeNumber = click.ParamType[int]
+    IntParamType = click.ParamType[int]
 else:
-    WholeNumber = click.ParamType  # it takes a type only from 8.4 on
+    IntParamType = click.ParamType  # generic only since click 8.4
 
 COMPLETE = "_PATHMESH_COMPLETE"
 
 
 def _remember(change: Callable[[Console, Any], None]) -> Callable[[click.Context, click.Parameter, Any], None]:
-    """An option callback that puts the value, if one was given, into the console."""
+    """Return an option callback that stores the option's value, if one was given, in the `Console`."""
 
     def callback(ctx: click.Context, param: click.Parameter, value: Any) -> None:
         console = ctx.ensure_object(Console)
@@ -46,12 +46,12 @@ def _json(console: Console, value: Any) -> None:
 
 
 def global_options(*, environment: bool) -> list[click.Option]:
-    """The options that hold for every command; the root alone reads their environment variables."""
+    """Return the options that every command accepts. Only the root command reads their environment variables (`environment`)."""
 
-    def option(names: Sequence[str], change: Callable[[Console, Any], None], help: str, **more: Any) -> click.Option:
+    def option(names: Sequence[str], store: Callable[[Console, Any], None], help: str, **kwargs: Any) -> click.Option:
         if not environment:
-            more.pop("envvar", None)
-        return click.Option(names, expose_value=False, callback=_remember(change), help=help, default=None, **more)
+            kwargs.pop("envvar", None)
+        return click.Option(names, expose_value=False, callback=_remember(store), help=help, default=None, **kwargs)
 
     positive = click.FloatRange(min=0, min_open=True)
     return [
@@ -72,12 +72,12 @@ def global_options(*, environment: bool) -> list[click.Option]:
 
 
 class _GlobalOptions(click.Command):
-    """Adds the global options that the command's own do not shadow, and lists them in one line of its help."""
+    """Mixin that adds the global options, unless the command's own options shadow them, and lists them on one line of its help."""
 
     def __init__(self, *args: Any, **more: Any) -> None:
         super().__init__(*args, **more)
-        taken = {name for param in self.params for name in param.opts}
-        self.shared = [option for option in global_options(environment=False) if not taken & set(option.opts)]
+        own_names = {name for param in self.params for name in param.opts}
+        self.shared = [option for option in global_options(environment=False) if not own_names & set(option.opts)]
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         rest = super().parse_args(ctx, args)
@@ -89,8 +89,8 @@ class _GlobalOptions(click.Command):
         for param in self.params:
             value = ctx.params.get(param.name or "")
             if isinstance(value, str | tuple) and not _names_file(param):
-                read = _word(param, value) if isinstance(value, str) else tuple(_word(param, word) for word in value)
-                ctx.params[param.name or ""] = read
+                decoded = _word(param, value) if isinstance(value, str) else tuple(_word(param, word) for word in value)
+                ctx.params[param.name or ""] = decoded
         return rest
 
     def get_params(self, ctx: click.Context) -> list[click.Parameter]:
@@ -110,12 +110,12 @@ class _GlobalOptions(click.Command):
 
 
 def _names_file(param: click.Parameter) -> bool:
-    """Whether a parameter is the name of a file, which may be any bytes."""
+    """Return whether a parameter is a file name. File names may contain any bytes."""
     return (param.metavar or "").lstrip("[").startswith(("FILE", "PATH", "DIR"))
 
 
 def _word(param: click.Parameter, word: Any) -> Any:
-    """A word of the command line as text; what is not UTF-8 is read in comments and reasons alone (see `store.text_decoding`)."""
+    """Decode a command-line argument. Bytes that are not UTF-8 are accepted only in comments and reasons (see `store.text_decoding`)."""
     if not isinstance(word, str):
         return word
     text = argument(word)
@@ -130,34 +130,34 @@ def _word(param: click.Parameter, word: Any) -> Any:
 
 
 class Command(_GlobalOptions):
-    """A command."""
+    """A command that accepts the global options."""
 
 
 class Misuse(click.UsageError):
-    """A command was not used as it must be, in words of our own. They are shown as they are: they may begin with a file's name."""
+    """A usage error raised by Pathmesh. Unlike click's messages, the text is shown unchanged, since it may begin with a file name."""
 
 
 class _HelpInstead(click.UsageError):
-    """A group was named without a command: its help is the message."""
+    """Raised when a group is invoked without a command. The message is the group's help text."""
 
 
 class Group(_GlobalOptions, click.Group):
-    """A group of commands; without one it shows its help."""
+    """A group of commands. Invoked without a command, it shows its help."""
 
     command_class = Command
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if not args and self.no_args_is_help and not ctx.resilient_parsing:
-            raise _HelpInstead(ctx.get_help(), ctx)  # click's own way differs between its versions
+            raise _HelpInstead(ctx.get_help(), ctx)  # click's own behaviour differs between versions
         return super().parse_args(ctx, args)
 
     def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
-        name, known = args[0].replace("_", "-"), self.list_commands(ctx)
-        if name not in known and not name.startswith("-") and not ctx.resilient_parsing:
+        name, commands = args[0].replace("_", "-"), self.list_commands(ctx)
+        if name not in commands and not name.startswith("-") and not ctx.resilient_parsing:
             from agent.cli.suggestions import meant
 
-            near = ", ".join(map(repr, meant(ctx, name)))
-            raise Misuse(f"no such command {args[0]!r}" + (f"; did you mean {near}?" if near else ""), ctx)
+            suggestions = ", ".join(map(repr, meant(ctx, name)))
+            raise Misuse(f"no such command {args[0]!r}" + (f"; did you mean {suggestions}?" if suggestions else ""), ctx)
         return super().resolve_command(ctx, args)
 
     def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
@@ -166,32 +166,32 @@ class Group(_GlobalOptions, click.Group):
 
 
 class Root(Group):
-    """The program: loads a command's module when the command is named, and maps every error to its exit status."""
+    """The top-level group. It imports a command's module on first use and maps every error to an exit status."""
 
     def __init__(self, *args: Any, sections: Mapping[str, Mapping[str, str]], **more: Any) -> None:
         super().__init__(*args, **more)
         self.sections = sections
-        self.places = {name: place for commands in sections.values() for name, place in commands.items()}
+        self.places = {name: target for commands in sections.values() for name, target in commands.items()}
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(self.places)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        place = self.places.get(cmd_name)
-        if place is None:
+        target = self.places.get(cmd_name)
+        if target is None:
             return None
-        module, _, attribute = place.partition(":")
+        module, _, attribute = target.partition(":")
         command: click.Command = getattr(import_module(module), attribute)
         return command
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         for title, commands in self.sections.items():
             with formatter.section(title):
-                named = ((name, self.get_command(ctx, name)) for name in commands)
-                formatter.write_dl([(name, command.get_short_help_str(100)) for name, command in named if command])
+                loaded = ((name, self.get_command(ctx, name)) for name in commands)
+                formatter.write_dl([(name, command.get_short_help_str(100)) for name, command in loaded if command])
 
     def main(self, *args: Any, **more: Any) -> NoReturn:
-        """Run the command line and leave with its exit status; no error of a person or a peer ends in a traceback."""
+        """Run the command line and exit with its status. Errors caused by a user or a peer never end in a traceback."""
         more["standalone_mode"] = False
         console = more.setdefault("obj", Console())
         sys.exit(run_command(console, lambda: self._run(*args, **more)))
@@ -223,23 +223,26 @@ def _usage(error: click.UsageError) -> None:
 
 
 def _words(error: click.UsageError) -> str:
-    """What is wrong. click writes sentences, whose first letter and full stop go; nothing that a user wrote is changed."""
+    """Return the message for a usage error.
+
+    Sentences from click lose their initial capital and their full stop. Text that the user typed is never changed.
+    """
     if isinstance(error, Misuse):
         return error.message
     if isinstance(error, click.NoSuchOption):
-        near = " or ".join(error.possibilities or ())
-        return f"no such option {error.option_name}" + (f"; did you mean {near}?" if near else "")
+        suggestions = " or ".join(error.possibilities or ())
+        return f"no such option {error.option_name}" + (f"; did you mean {suggestions}?" if suggestions else "")
     message = error.format_message()
-    for end, instead in _CLUMSY.items():
-        if message.endswith(end):
-            message = message.removesuffix(end) + instead
+    for suffix, replacement in _CLUMSY.items():
+        if message.endswith(suffix):
+            message = message.removesuffix(suffix) + replacement
     return message[:1].lower() + message[1:].removesuffix(".")
 
 
 _CLUMSY = {"is not a valid integer range.": "is no whole number", "is not a valid float range.": "is no number"}
-"""Ends of click's sentences that speak of its types."""
+"""Replacements for the endings of click's messages that mention its internal type names."""
 
 
 def exits(status: int) -> NoReturn:
-    """End the running command with `status`."""
+    """Exit the running command with `status`."""
     raise click.exceptions.Exit(status)

@@ -1,6 +1,7 @@
-"""A small HTTP/1.1 client for the agent's unix socket: one request a connection, one deadline, nothing imported but `socket` and `json`.
+"""A minimal HTTP/1.1 client for the agent's Unix socket, with one connection and one deadline per request.
 
-The standard library's client would do, but it brings the whole mail parser with it, which alone costs more than a status request.
+It needs only `socket` and `json`. The standard library's client would work, but it imports the whole email parser, which takes
+longer than a status request.
 """
 
 import json
@@ -13,10 +14,10 @@ from typing import Any, NamedTuple
 from agent.cli.errors import AgentUnreachable, ApiError
 
 MAX_HEAD_BYTES = 64 * 1024
-"""A longer response head is not the agent's."""
+"""Maximum size of a response head. The agent never sends a longer one."""
 
 MAX_BODY_BYTES = 256 * 1024 * 1024
-"""Above the dump of the largest cluster; a body without end must not fill this process."""
+"""Maximum size of a response body. It exceeds the dump of the largest cluster, and stops an endless body from exhausting memory."""
 
 TEXT = "text/plain"
 JSON = "application/json"
@@ -25,25 +26,25 @@ _UNRESERVED = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz01
 
 
 class Response(NamedTuple):
-    """A response of the agent; header names are in lower case."""
+    """A response from the agent. Header names are in lower case."""
 
     status: int
     headers: Mapping[str, str]
     body: bytes
 
     def json(self) -> Any:
-        """The body as JSON; raises AgentUnreachable for a body that is none, because then the peer is no agent."""
+        """Parse the body as JSON. Raises `AgentUnreachable` if it is invalid, because the peer then cannot be an agent."""
         try:
             return json.loads(self.body)
         except (ValueError, RecursionError):
             raise AgentUnreachable("the agent's answer is not valid JSON") from None
 
     def text(self) -> str:
-        """The body as text."""
+        """Return the body as text."""
         return self.body.decode(errors="replace")
 
     def digest(self) -> str:
-        """The digest in the `ETag` header, empty when there is none."""
+        """Return the digest from the `ETag` header, or an empty string if there is none."""
         return self.headers.get("etag", "").removeprefix("W/").strip('"')
 
 
@@ -53,7 +54,7 @@ def quoted(part: str) -> str:
 
 
 class AgentClient:
-    """Speaks with the agent behind one unix socket. `timeout` bounds each request as a whole, in seconds."""
+    """A client for the agent at one Unix socket. `timeout` limits the total duration of each request, in seconds."""
 
     def __init__(self, path: str, timeout: float) -> None:
         self.path = path
@@ -69,19 +70,20 @@ class AgentClient:
         if_match: str | None = None,
         accept: str = JSON,
     ) -> Response:
-        """Send one request and return its successful response.
+        """Send one request and return the successful response.
 
-        `path` is percent-encoded already; query values of None are left out. A mapping is sent as JSON, a string as plain text, and so are
-        bytes, of which the agent finds out what text they are. Raises
-        ApiError for a status of 400 and above, AgentUnreachable when there is no complete HTTP response within the timeout.
+        `path` must already be percent-encoded. Query values of None are omitted. A mapping is sent as JSON. Strings and bytes are
+        sent as plain text, and the agent detects the encoding of bytes.
+
+        Raises `ApiError` for a status of 400 or above, and `AgentUnreachable` if no complete response arrives within the timeout.
         """
         head = _head(method, path, query, accept)
         if if_match is not None:
             head.append(f'If-Match: "{if_match}"')
         content = b""
         if body is not None:
-            content, kind = _content(body)
-            head.append(f"Content-Type: {kind}")
+            content, content_type = _content(body)
+            head.append(f"Content-Type: {content_type}")
         if content or method in ("POST", "PUT", "PATCH"):
             head.append(f"Content-Length: {len(content)}")
         response = self._exchange("\r\n".join(head).encode() + b"\r\n\r\n" + content)
@@ -90,15 +92,18 @@ class AgentClient:
         return response
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
-        """The JSON body of a GET."""
+        """Send a GET request and return the parsed JSON body."""
         return self.request("GET", path, query=query).json()
 
     def stream(
         self, path: str, *, query: Mapping[str, str | None] | None = None, accept: str, since: str | None, silence: float
     ) -> Iterator[bytes]:
-        """The lines of an answer that goes on, without their ends; an empty one as soon as it begins. `since` is sent as `Last-Event-ID`.
+        """Yield the lines of a streaming response, without their line endings.
 
-        Raises ApiError for a refusal, AgentUnreachable once the connection ends or nothing has come for `silence` seconds.
+        An empty line is yielded first, as soon as the response begins. `last_event_id` is sent as `Last-Event-ID`.
+
+        Raises `ApiError` if the agent refuses the request, and `AgentUnreachable` when the connection closes or no data arrives for
+        `idle_timeout` seconds.
         """
         head = _head("GET", path, query, accept)
         if since is not None:
@@ -109,8 +114,8 @@ class AgentClient:
                 raise ApiError.from_response(status, headers.get("content-type", ""), reader.body(status, headers))
             yield b""
             rest = b""
-            for piece in reader.pieces(silence):
-                *lines, rest = (rest + piece).split(b"\n")
+            for chunk in reader.pieces(silence):
+                *lines, rest = (rest + chunk).split(b"\n")
                 if len(rest) > MAX_BODY_BYTES:
                     raise _garbage()
                 yield from lines
@@ -122,7 +127,7 @@ class AgentClient:
 
     @contextmanager
     def _connected(self, message: bytes) -> "Iterator[_Reader]":
-        """A connection over which the message went."""
+        """Connect, send `message`, and yield a reader for the response."""
         deadline = time.monotonic() + self.timeout
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(self.timeout)
@@ -137,7 +142,7 @@ class AgentClient:
             except TimeoutError:
                 raise self._late() from None
             except OSError:
-                pass  # the agent may refuse a large body and close before it has read it all: its answer is there to read
+                pass  # the agent may reject a large body and close early, but its response can still be read
             yield _Reader(connection, deadline, self._late)
 
     def _late(self) -> AgentUnreachable:
@@ -148,21 +153,21 @@ class AgentClient:
 
 
 def _content(body: Mapping[str, Any] | str | bytes) -> tuple[bytes, str]:
-    """A body as it is sent, with its type."""
+    """Return the encoded request body and its content type."""
     if isinstance(body, bytes):
         return body, TEXT
     return (body.encode(), f"{TEXT}; charset=utf-8") if isinstance(body, str) else (json.dumps(body).encode(), JSON)
 
 
 def _head(method: str, path: str, query: Mapping[str, str | None] | None, accept: str) -> list[str]:
-    """The lines of a request's head that all requests have."""
+    """Return the request line and the headers that all requests share."""
     items = [f"{name}={quoted(value)}" for name, value in (query or {}).items() if value is not None]
     target = f"{path}?{'&'.join(items)}" if items else path
     return [f"{method} {target} HTTP/1.1", "Host: localhost", f"Accept: {accept}", "User-Agent: pathmesh-cli", "Connection: close"]
 
 
 class _Reader:
-    """Reads one response off a connection, never past the deadline."""
+    """Reads one response from a connection, within a deadline."""
 
     def __init__(self, connection: socket.socket, deadline: float, late: Any) -> None:
         self.connection, self.deadline, self.late = connection, deadline, late
@@ -173,7 +178,7 @@ class _Reader:
         return Response(status, headers, self.body(status, headers))
 
     def begin(self) -> tuple[int, dict[str, str]]:
-        """The status and the headers."""
+        """Read the status and the headers of the final response."""
         status = 100
         headers: dict[str, str] = {}
         while status < 200:  # interim responses (1xx) have a head only
@@ -181,7 +186,7 @@ class _Reader:
         return status, headers
 
     def body(self, status: int, headers: Mapping[str, str]) -> bytes:
-        """The whole body."""
+        """Read the whole body."""
         if status in (204, 304):
             return b""
         if headers.get("transfer-encoding", "").lower() == "chunked":
@@ -199,7 +204,7 @@ class _Reader:
         return _whole(rest[:3], 10), {name.strip().lower(): value.strip() for name, _, value in pairs}
 
     def pieces(self, silence: float | None = None) -> Iterator[bytes]:
-        """A chunked body, chunk by chunk; `silence` (seconds) is how long each may take, if that is not bounded as a whole."""
+        """Yield the chunks of a chunked body. If `idle_timeout` (seconds) is given, it applies per chunk instead of the deadline."""
         while True:
             if silence is not None:
                 self.deadline = time.monotonic() + silence
@@ -215,31 +220,31 @@ class _Reader:
     def _chunks(self) -> bytes:
         parts: list[bytes] = []
         total = 0
-        for piece in self.pieces():
-            total += len(piece)
+        for chunk in self.pieces():
+            total += len(chunk)
             if total > MAX_BODY_BYTES:
                 raise _garbage()
-            parts.append(piece)
+            parts.append(chunk)
         return b"".join(parts)
 
     def _until(self, mark: bytes, limit: int) -> bytes:
         while mark not in self.buffer:
             if len(self.buffer) > limit or not self._more():
                 raise _garbage()
-        found, _, self.buffer = self.buffer.partition(mark)
-        return found
+        data, _, self.buffer = self.buffer.partition(mark)
+        return data
 
     def _exactly(self, size: int) -> bytes:
         if size > MAX_BODY_BYTES:
             raise _garbage()
         parts = [self.buffer]
-        have = len(self.buffer)
-        while have < size:
+        received = len(self.buffer)
+        while received < size:
             self.buffer = b""
             if not self._more():
                 raise _garbage()
             parts.append(self.buffer)
-            have += len(self.buffer)
+            received += len(self.buffer)
         joined = b"".join(parts)
         self.buffer = joined[size:]
         return joined[:size]
@@ -257,11 +262,11 @@ class _Reader:
         return b"".join(parts)
 
     def _more(self) -> bool:
-        """Append what has arrived to the buffer; False at the end of the stream."""
-        left = self.deadline - time.monotonic()
-        if left <= 0:
+        """Append received data to the buffer. Return False at the end of the stream."""
+        remaining = self.deadline - time.monotonic()
+        if remaining <= 0:
             raise self.late()
-        self.connection.settimeout(left)
+        self.connection.settimeout(remaining)
         try:
             data = self.connection.recv(65536)
         except TimeoutError:

@@ -1,6 +1,6 @@
-"""What the shell offers at a Tab: LUNs, nodes and storages from the agent, options and their values from the tables.
+"""Shell completion: LUNs, nodes and storages come from the agent, options and their values from the option tables.
 
-A parameter is known by its name, so a new command with `--node` or a `wwid` is completed as it is.
+Parameters are matched by name, so a new command with `--node` or `wwid` gets completion automatically.
 """
 
 import os
@@ -18,16 +18,16 @@ from agent.cli.writes import DEFAULTS, STORAGES, WWIDS, option_name, section_pat
 from store.errors import PathmeshError, UsageError
 
 Source = Callable[[click.Context, str], Iterable[str]]
-"""The words that may stand where one was begun."""
+"""A function that returns the candidates for a partly typed word."""
 
 WAIT_SECONDS = 2.0
-"""The shell stands still meanwhile."""
+"""Timeout for requests to the agent. It is short because the shell blocks while it waits."""
 _PLAIN = re.compile(r"[\w.:/@+=,-]+")
-"""bash puts a word on the command line unquoted, and names come from arrays and other nodes."""
+"""Candidates that are safe to insert. bash inserts them unquoted, and names come from arrays and other nodes."""
 
 
 class _Bash(BashComplete):
-    """click's script, without a blank after `option=`."""
+    """click's bash script, changed to add no space after `option=`."""
 
     source_template = BashComplete.source_template.replace(
         "COMPREPLY+=($value)", 'COMPREPLY+=("$value")\n            [[ $value != *= ]] || compopt -o nospace'
@@ -35,7 +35,7 @@ class _Bash(BashComplete):
 
 
 class _Zsh(ZshComplete):
-    """click's script, without a blank after `option=`."""
+    """click's zsh script, changed to add no space after `option=`."""
 
     source_template = ZshComplete.source_template.replace(
         "compadd -U", 'local -a suffix\n        [[ $completions[1] != *= ]] || suffix=(-S "")\n        compadd "${suffix[@]}" -U'
@@ -43,10 +43,10 @@ class _Zsh(ZshComplete):
 
 
 def complete(root: click.Command, variable: str) -> int:
-    """Print a shell's script, or answer that script, as the environment variable asks; returns the exit status."""
+    """Print a shell's completion script or answer its query, as the environment variable requests. Return the exit status."""
     instruction = os.environ[variable]
-    asked = "source|complete" if {"COMP_WORDS", "COMP_CWORD"} <= os.environ.keys() else "source"
-    if not re.fullmatch(f"(bash|zsh|fish)_({asked})", instruction):
+    actions = "source|complete" if {"COMP_WORDS", "COMP_CWORD"} <= os.environ.keys() else "source"
+    if not re.fullmatch(f"(bash|zsh|fish)_({actions})", instruction):
         raise UsageError(f"{variable} cannot be {instruction!r}", hint="bash_source, zsh_source and fish_source print the shell's script")
     add_completion_class(_Bash)
     add_completion_class(_Zsh)
@@ -54,7 +54,7 @@ def complete(root: click.Command, variable: str) -> int:
 
 
 def teach(ctx: click.Context, param: click.Parameter, *, file: bool) -> None:
-    """Let a parameter of the command of `ctx` offer what it takes, if that is known here."""
+    """Attach a completion function to a parameter of the current command, if a source for its values is known."""
     path = ctx.command_path.split()[1:]
     keys = (" ".join([*path[:depth], str(param.name)]) for depth in range(len(path), -1, -1))
     source = next((_SOURCES[key] for key in keys if key in _SOURCES), None)
@@ -67,7 +67,7 @@ def _offers(source: Source | None, ctx: click.Context, incomplete: str) -> list[
         return [CompletionItem(incomplete, type="file")]
     try:
         words = dict.fromkeys(source(ctx, incomplete))
-    except PathmeshError:  # a message would land in the middle of the command line
+    except PathmeshError:  # an error message would appear in the middle of the command line
         return []
     return [CompletionItem(word) for word in words if word.startswith(incomplete) and _PLAIN.fullmatch(word)]
 
@@ -77,7 +77,7 @@ def _get(ctx: click.Context, path: str) -> Any:
 
 
 def _listed(path: str, field: str) -> Source:
-    """One field of each entry of the list that an address has under its own last word."""
+    """Return a source that lists one field of each entry at an API path. The list's JSON key is the path's last segment."""
     return lambda ctx, _: [entry[field] for entry in _get(ctx, path)[path.rpartition("/")[2]]]
 
 
@@ -85,10 +85,10 @@ _nodes = _listed("/v1/nodes", "node")
 _storages = _listed("/v1/storages", "id")
 
 
-def _luns(ctx: click.Context, begun: str) -> list[str]:
-    """Each LUN once: by its alias, unless its WWID was begun."""
+def _luns(ctx: click.Context, prefix: str) -> list[str]:
+    """Return one name per LUN: its alias if that matches the typed prefix, otherwise its WWID."""
     names = ((entry["options"].get("alias"), entry["wwid"]) for entry in _get(ctx, WWIDS)["wwids"])
-    return sorted(alias if alias and alias.startswith(begun) else wwid for alias, wwid in names)
+    return sorted(alias if alias and alias.startswith(prefix) else wwid for alias, wwid in names)
 
 
 def _storage_types(ctx: click.Context, _: str) -> Iterable[str]:
@@ -98,7 +98,7 @@ def _storage_types(ctx: click.Context, _: str) -> Iterable[str]:
 
 
 def _section(ctx: click.Context) -> Any:
-    """The section that the command line has named."""
+    """Fetch the configuration section that the command line refers to."""
     for name, base in (("wwid", WWIDS), ("storage_id", STORAGES)):
         if name in ctx.params:
             return _get(ctx, section_path(base, str(ctx.params[name])))
@@ -106,7 +106,7 @@ def _section(ctx: click.Context) -> Any:
 
 
 def _options(ctx: click.Context) -> dict[str, tuple[str, ...]]:
-    """The options that the section takes, each with the words among its values."""
+    """Return the options that the section accepts, each with its keyword values."""
     from apply.options.lookup import form_of, storage_scope
     from apply.options.option import Scope
     from apply.options.tables import TABLES
@@ -117,25 +117,25 @@ def _options(ctx: click.Context) -> dict[str, tuple[str, ...]]:
     return {name: form_of(option.type).words for name, option in sorted(TABLES[scope].items())} if scope else {}
 
 
-def _assignments(ctx: click.Context, begun: str) -> list[str]:
-    """`option=`, and after it the values. bash makes three words of an assignment, and replaces the value alone."""
+def _assignments(ctx: click.Context, prefix: str) -> list[str]:
+    """Complete `option=`, and then the value. bash splits an assignment into three words and replaces only the value."""
     options = _options(ctx)
-    name, equals, value = begun.partition("=")
+    name, equals, value = prefix.partition("=")
     head = name + equals
     if not equals:
-        name, value, head = _assigned_in_bash(), begun, ""
+        name, value, head = _assigned_in_bash(), prefix, ""
     if not name:
         return [f"{option}=" for option in options]
     if name == "nodes":
-        *named, _ = value.split(",")
-        return [head + ",".join([*named, node]) for node in _nodes(ctx, "") if node not in named]
+        *chosen, _ = value.split(",")
+        return [head + ",".join([*chosen, node]) for node in _nodes(ctx, "") if node not in chosen]
     return [head + word for word in options.get(option_name(name), ())]
 
 
 def _assigned_in_bash() -> str:
-    """The option before the `=` that the cursor's word is or follows; empty if there is none."""
-    at = os.environ["COMP_CWORD"]
-    match os.environ["COMP_WORDS"].split("\n")[: int(at) + 1] if at.isdecimal() else []:
+    """Return the option name before the `=` at or just before the cursor, or an empty string."""
+    cursor = os.environ["COMP_CWORD"]
+    match os.environ["COMP_WORDS"].split("\n")[: int(cursor) + 1] if cursor.isdecimal() else []:
         case [*_, name, "="] | [*_, name, "=", _] if not name.startswith("-"):
             return str(name)
     return ""
@@ -156,4 +156,4 @@ _SOURCES: Mapping[str, Source] = {
     "matrix kind": lambda ctx, _: _get(ctx, "/v1/matrix?limit=1")["kinds"],
     "matrix state": lambda ctx, _: LUN_STATES,
 }
-"""By a parameter's name, after as much of its command as is needed; the longest counts."""
+"""Completion sources by parameter name, optionally prefixed with the start of the command path. The longest match wins."""

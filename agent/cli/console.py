@@ -1,4 +1,4 @@
-"""One run of the command line: the global options, where output and messages go, and the client to the agent."""
+"""The state of one command-line invocation: global options, printing of results and messages, and the client for the agent."""
 
 import json
 import os
@@ -18,13 +18,16 @@ if TYPE_CHECKING:
 
 DEFAULT_CONFIG = "/etc/pathmesh/pathmesh.toml"
 DEFAULT_SOCKET = "/run/pathmesh/pathmesh.sock"
-"""Both repeat a default of the settings, so that a node without a settings file need not load that module."""
+"""These two repeat defaults from the settings, so that a node without a settings file does not have to import that module."""
 
 DEFAULT_TIMEOUT_SECONDS = 30.0
 
 
 class Console:
-    """What every command gets. `output` is `table`, `json` or `tsv`; `color` None means as the terminal and NO_COLOR say."""
+    """The context object that every command receives.
+
+    `output` is `table`, `json` or `tsv`. If `color` is None, the terminal and NO_COLOR decide.
+    """
 
     def __init__(self) -> None:
         self.output = "table"
@@ -38,15 +41,15 @@ class Console:
     # -- the agent -----------------------------------------------------------------------------------------------
 
     def client(self, timeout: float = DEFAULT_TIMEOUT_SECONDS) -> AgentClient:
-        """A client to the agent; `timeout` in seconds holds unless --timeout was given."""
+        """Return a client for the agent. `timeout` (seconds) applies unless --timeout was given."""
         return AgentClient(self._socket_path(), self.timeout or timeout)
 
     def get(self, path: str, query: Mapping[str, str | None] | None = None) -> Any:
-        """The JSON body of one GET."""
+        """Send a GET request and return the parsed JSON body."""
         return self.client().get(path, query)
 
     def settings(self) -> "Settings":
-        """This node's settings; raises PathmeshError for a file that is wrong."""
+        """Load this node's settings. Raises `PathmeshError` if the file is invalid."""
         from pathlib import Path
 
         from agent.settings.file import load
@@ -69,13 +72,13 @@ class Console:
 
     @property
     def size(self) -> os.terminal_size:
-        """The columns and lines that results have room in: as COLUMNS and LINES say, else the terminal's, else 80 by 24."""
+        """The terminal size: from COLUMNS and LINES if set, otherwise from the terminal, otherwise 80 by 24."""
         from shutil import get_terminal_size
 
         return get_terminal_size()
 
     def paint(self, text: str, role: str) -> str:
-        """`text` in the colour of a state or role, if results are coloured."""
+        """Return `text` in the colour of a state or role, if results are coloured."""
         return paint(text, role) if self.colors else text
 
     def lines(self, lines: Iterable[str]) -> None:
@@ -88,7 +91,7 @@ class Console:
                 _echo(line, color=True)
 
     def text(self, text: str) -> None:
-        """Print a document as it is, in UTF-8; on a terminal its control characters are made visible."""
+        """Print a document unchanged, in UTF-8. On a terminal, control characters are escaped."""
         nl = bool(text) and not text.endswith("\n")
         if sys.stdout.isatty():
             _echo("\n".join(printable(line) for line in text.expandtabs().split("\n")), nl=nl, color=True)
@@ -109,7 +112,7 @@ class Console:
             _echo(_utf8(json.dumps(body, ensure_ascii=False)))
 
     def json_bytes(self, response: Response) -> None:
-        """Print the body of a response as JSON, without decoding it when nobody looks at it."""
+        """Print a response's JSON body. It is parsed and reformatted only for a terminal."""
         if sys.stdout.isatty():
             self.json(response.json())
         else:
@@ -117,7 +120,7 @@ class Console:
             sys.stdout.flush()
 
     def table(self, header: Sequence[str], rows: Sequence[Sequence[Cell]], *, empty: str = "") -> None:
-        """Print rows as an aligned table or as TSV; `empty` is the message for no rows at all."""
+        """Print rows as an aligned table or as TSV. `empty` is the message to show if there are no rows."""
         if self.output == "tsv":
             self.lines(tsv(header, rows))
         elif rows:
@@ -128,12 +131,12 @@ class Console:
     # -- standard error: messages --------------------------------------------------------------------------------
 
     def say(self, message: str) -> None:
-        """A message for people, unless --quiet."""
+        """Print an informational message, unless --quiet was given."""
         if not self.quiet:
             _echo(one_line(message), err=True)
 
     def problem(self, problem: Mapping[str, Any]) -> None:
-        """One problem as the API gives it: severity, key, option, message, and its hint on a line of its own."""
+        """Print a problem from the API: severity, key, option and message, then the hint on a separate line."""
         head, hint = problem_text(problem)
         severity = str(problem.get("severity") or "error")
         color = _colors(self.color, sys.stderr.isatty())
@@ -142,12 +145,12 @@ class Console:
             _echo(f"  hint: {hint}", err=True)
 
     def remarks(self, problems: Iterable[Mapping[str, Any]]) -> None:
-        """What is said of a write that is not refused: warnings before notes, and one line a kind."""
-        for problem in by_kind(({"severity": "warning", **each} for each in problems), verbose=self.verbose):
+        """Print the problems of an accepted write: warnings before notes, and one line per kind."""
+        for problem in by_kind(({"severity": "warning", **warning} for warning in problems), verbose=self.verbose):
             self.problem(problem)
 
     def error(self, error: PathmeshError) -> None:
-        """The error that ends the command: one line, the single problems if there are any, and a hint."""
+        """Print the error that ends the command: a summary line, a hint, and any individual problems."""
         from agent.journald import is_journal, with_priority
 
         hint = default_hint(error)
@@ -159,32 +162,32 @@ class Console:
 
 
 def _echo(message: str | bytes, *, nl: bool = True, err: bool = False, color: bool | None = None) -> None:
-    """Print by click, which mends a stream that is set to ASCII. It is loaded only here: see `agent.cli.fast_status`."""
+    """Print through click, which fixes streams that are set to ASCII. click is imported lazily: see `agent.cli.fast_status`."""
     import click
 
     click.echo(message, nl=nl, err=err, color=color)
 
 
 def _issues(error: PathmeshError) -> list[dict[str, Any]]:
-    """What is wrong with a text that was read here, as the API would tell it."""
+    """Return the issues of a locally parsed text in the API's format for problems."""
     return [{"message": str(issue), "line": issue.line, "column": issue.column} for issue in getattr(error, "issues", ())]
 
 
 def problem_text(problem: Mapping[str, Any]) -> tuple[str, str]:
-    """`: place: message` and the hint of a problem, each on one line; a message that names its place needs no other."""
+    """Return `: location: message` and the hint of a problem, each as one line. A location that the message names is omitted."""
     message = str(problem.get("message") or problem.get("code") or "")
-    named = _names_place(message, str(problem.get("key") or ""))
-    place = "" if named else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
-    return one_line(f": {place}: {message}" if place else f": {message}"), one_line(str(problem.get("hint") or ""))
+    has_location = _names_place(message, str(problem.get("key") or ""))
+    location = "" if has_location else " ".join(str(problem[part]) for part in ("key", "option") if problem.get(part))
+    return one_line(f": {location}: {message}" if location else f": {message}"), one_line(str(problem.get("hint") or ""))
 
 
 def _utf8(text: str) -> bytes:
-    """A document as files and programs take it: they are UTF-8, whatever the terminal speaks."""
+    """Encode a document as UTF-8, which files and programs expect whatever the terminal's encoding."""
     return text.encode("utf-8", "backslashreplace")
 
 
 def _names_place(message: str, key: str) -> bool:
-    """Whether a message says itself which section it is about: a LUN or a storage anywhere, another key where it begins."""
+    """Return whether a message already names its section: anywhere for a LUN or storage, at the start for any other key."""
     kind, slash, name = key.partition("/")
     if slash and kind in ("wwid", "storage"):
         title = rf"(?:storage |storage/){re.escape(name)}" if kind == "storage" else re.escape(name)
@@ -192,5 +195,5 @@ def _names_place(message: str, key: str) -> bool:
     return bool(key) and message.startswith(f"{key}:")
 
 
-def _colors(wanted: bool | None, terminal: bool) -> bool:
-    return terminal and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb" if wanted is None else wanted
+def _colors(wanted: bool | None, is_terminal: bool) -> bool:
+    return is_terminal and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb" if wanted is None else wanted

@@ -1,8 +1,8 @@
-"""What can go wrong between the command line and the agent, and the exit status of each.
+"""Errors between the command line and the agent, and their exit statuses.
 
 PathmeshError
-├── ApiError             the agent refused; carries the problem's code, and the single problems of a refused edit
-├── ConflictError        as the library raises it
+├── ApiError             the agent refused the request (has a code, and the problems of a refused edit)
+├── ConflictError        defined in `store.errors`
 └── AgentUnreachable     no agent answers at the socket
 """
 
@@ -29,7 +29,7 @@ class AgentUnreachable(UnavailableError):
 
     @classmethod
     def from_connect(cls, path: str, error: OSError | ValueError) -> "AgentUnreachable":
-        """The error of a failed connect, with what to do about it."""
+        """Build the error for a failed `connect`, with a hint for the user."""
         if isinstance(error, FileNotFoundError):
             hint = (
                 "start it with `systemctl start pathmesh`, or name its socket with --socket; "
@@ -46,7 +46,7 @@ class AgentUnreachable(UnavailableError):
 
 
 class ApiError(PathmeshError):
-    """The agent answered with an error status. `problems` are the single faults of a refused edit, each as the API gives it."""
+    """The agent responded with an error status. `problems` lists the individual problems of a refused edit, in the API's format."""
 
     def __init__(self, status: int, message: str, *, code: str, hint: str = "", problems: list[dict[str, Any]]) -> None:
         super().__init__(message, code=code, hint=hint)
@@ -55,7 +55,7 @@ class ApiError(PathmeshError):
 
     @classmethod
     def from_response(cls, status: int, content_type: str, body: bytes) -> "ApiError":
-        """Read a problem document (RFC 9457); any other body is quoted by its first line."""
+        """Build the error from a problem document (RFC 9457). For any other body, quote its first line."""
         document: Any = None
         if "json" in content_type:
             try:
@@ -63,12 +63,12 @@ class ApiError(PathmeshError):
             except (ValueError, RecursionError):
                 document = None
         if not isinstance(document, dict):
-            if status == 503:  # the HTTP server's own refusal, which has one cause
+            if status == 503:  # the HTTP server itself refuses only when it has too many connections
                 hint = "try again; `ss -xp` shows who holds them"
                 return cls(status, "the agent has as many connections as it serves at a time", code="failed", hint=hint, problems=[])
-            first = body.decode(errors="replace").strip().partition("\n")[0][:200]
+            first_line = body.decode(errors="replace").strip().partition("\n")[0][:200]
             code = "conflict" if status in (409, 412) else "failed"
-            return cls(status, f"HTTP {status}{': ' + first if first else ''}", code=code, problems=[])
+            return cls(status, f"HTTP {status}{': ' + first_line if first_line else ''}", code=code, problems=[])
         problems = document.get("problems")
         return cls(
             status,
@@ -80,7 +80,7 @@ class ApiError(PathmeshError):
 
 
 def exit_status(error: PathmeshError) -> int:
-    """The exit status that an error ends the command with."""
+    """Return the exit status for an error."""
     if isinstance(error, AgentUnreachable):
         return UNREACHABLE
     if isinstance(error, ConflictError) or error.code in CONFLICT_CODES:
@@ -89,14 +89,14 @@ def exit_status(error: PathmeshError) -> int:
 
 
 def default_hint(error: PathmeshError) -> str:
-    """What to do when the agent gave no hint itself."""
+    """Return the error's own hint, or a default hint for its code."""
     if error.hint:
         return error.hint
     if error.code == "stale-digest":
         return "somebody else changed it meanwhile: look with `pathmesh config show`, then repeat the command"
     if error.code == "conflict-open":
         return "Run `pathmesh conflicts` to compare the versions, then resolve the conflict"
-    if error.code == "forbidden":  # a user who may not write always gets the agent's own hint
+    if error.code == "forbidden":  # the agent always adds its own hint if the user lacks write permission
         return "do it on a node whose role allows it: `pathmesh member ls` shows the roles"
     if isinstance(error, ApiError) and error.status == 500:
         return "this is a fault of the agent; its log says more: journalctl -u pathmesh"

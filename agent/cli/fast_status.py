@@ -1,6 +1,7 @@
-"""A plain `pathmesh status` or `pathmesh agent` without click. Whatever is not plain is left to click.
+"""Fast path that runs a plain `pathmesh status` or `pathmesh agent` without importing click.
 
-It would take a third of the first one's time to load, and stay in the second one's memory.
+Importing click would take a third of the run time of `status`, and click would stay in the agent's memory. Every other command line
+is left to click.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,7 +11,7 @@ from agent.cli.process import run_command
 
 
 def plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
-    """The console that click would make of `[--socket PATH | --config FILE] status [--json]`; None for any other command line."""
+    """Parse `[--socket PATH | --config FILE] status [--json]` as click would. Return None for any other command line."""
     console, words = _after_options(arguments, environment)
     if words not in (["status"], ["status", "--json"]):
         return None
@@ -20,13 +21,13 @@ def plain_status(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
 
 
 def plain_agent(arguments: Sequence[str], environment: Mapping[str, str]) -> Console | None:
-    """The same of `[--socket PATH | --config FILE] agent`."""
+    """Parse `[--socket PATH | --config FILE] agent` as click would. Return None for any other command line."""
     console, words = _after_options(arguments, environment)
     return console if words == ["agent"] else None
 
 
 def _after_options(arguments: Sequence[str], environment: Mapping[str, str]) -> tuple[Console, list[str]]:
-    """The console, and the words of the command; none if a shell asks for completions."""
+    """Return the console and the remaining arguments. No arguments are returned during shell completion."""
     console = Console()
     console.socket = environment.get("PATHMESH_SOCKET") or None
     console.config = environment.get("PATHMESH_CONFIG") or None
@@ -38,19 +39,19 @@ def _after_options(arguments: Sequence[str], environment: Mapping[str, str]) -> 
 
 
 def run_status(console: Console) -> int:
-    """Show the status; returns the exit status."""
+    """Show the status and return the exit status."""
     from agent.cli.screens.status import show_status
 
     return run_command(console, lambda: show_status(console))
 
 
 def run_agent(console: Console) -> int:
-    """Run the agent until it is stopped; returns the exit status."""
+    """Run the agent until it is stopped, and return the exit status."""
     return run_command(console, lambda: serve(console))
 
 
 def serve(console: Console) -> int:
-    """Load the agent and run it. PathmeshError for what keeps it from starting, or ends it."""
+    """Import and run the agent. Raises `PathmeshError` if the agent cannot start or fails while running."""
     from agent.cli.lazy_imports import defer_unused
 
     settings = console.settings()

@@ -1,6 +1,7 @@
-"""Modules that the agent's libraries import for features which it does not use: each is loaded only when something of it is asked for.
+"""Lazy loading of modules that the agent's libraries import for features that the agent does not use.
 
-`importlib.util.LazyLoader` does not do: in Python 3.11 a second `import` loads its module, and so may two threads at once.
+Each module is replaced by a proxy in `sys.modules` and is loaded on first attribute access. `importlib.util.LazyLoader` is not
+suitable: in Python 3.11 a second `import` loads the module, and two threads may load it at the same time.
 """
 
 import sys
@@ -13,8 +14,8 @@ from typing import Any
 UNUSED = (
     "bz2",  # shutil's archives
     "lzma",
-    "html",  # starlette's page for debugging
-    "http.client",  # starlette's default words for an error
+    "html",  # starlette's debug page
+    "http.client",  # starlette's default error messages
     "importlib.metadata",  # SQLAlchemy's plugins
     "logging.config",  # uvicorn's own log
     "structlog.stdlib",
@@ -23,16 +24,16 @@ UNUSED = (
 PARTLY_USED = {
     "uvicorn": {"Config": "uvicorn.config", "Server": "uvicorn.server"},  # the rest is its command line, with click and multiprocessing
 }
-"""Packages that only gather names from their modules: those that are used, and where each is from."""
+"""Packages that only re-export names from their modules. For each, the names that the agent uses and the module of each name."""
 
 _loading = RLock()
 
 
 class _Deferred(ModuleType):
-    """Stands for a module, and hands on to it."""
+    """A proxy that imports the real module on first attribute access."""
 
     def __getattr__(self, name: str) -> Any:
-        if name == "__file__":  # `inspect` asks every module for it
+        if name == "__file__":  # `inspect` reads this attribute of every module
             raise AttributeError(name)
         with _loading:
             if sys.modules.get(self.__name__) is self:
@@ -41,17 +42,17 @@ class _Deferred(ModuleType):
 
 
 def defer_unused() -> None:
-    """Put off those that are not loaded yet. For the agent's own process, before it imports its libraries."""
-    sys.modules.setdefault("rich", None)  # type: ignore[arg-type] # structlog does without it, but uses it at once where it is installed
+    """Install proxies for the unused modules that are not loaded yet. Call it in the agent's process before importing its libraries."""
+    sys.modules.setdefault("rich", None)  # type: ignore[arg-type] # optional for structlog, which imports it eagerly if it is installed
     deferred = [name for name in UNUSED if name not in sys.modules]
     sys.modules.update({name: _Deferred(name) for name in deferred})
     for name in deferred:
-        package, _, last = name.rpartition(".")
+        package, _, submodule = name.rpartition(".")
         if package:
-            setattr(import_module(package), last, sys.modules[name])
+            setattr(import_module(package), submodule, sys.modules[name])
     for package, names in PARTLY_USED.items():
         if package not in sys.modules and (spec := find_spec(package)) is not None:
-            stand_in = sys.modules[package] = _Deferred(package)
-            stand_in.__path__ = spec.submodule_search_locations or []
+            proxy = sys.modules[package] = _Deferred(package)
+            proxy.__path__ = spec.submodule_search_locations or []
             for name, module in names.items():
-                setattr(stand_in, name, getattr(import_module(module), name))
+                setattr(proxy, name, getattr(import_module(module), name))

@@ -1,4 +1,4 @@
-"""How results look: aligned tables, TSV, colours, sizes and ages. All pure."""
+"""Formatting of results: aligned tables, TSV, colours, sizes and ages. This module does no I/O."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -9,7 +9,7 @@ from store.text_decoding import visible, written_out
 
 
 class Painted(NamedTuple):
-    """A table cell with the state or role that gives its colour."""
+    """A table cell with the state or role that determines its colour."""
 
     text: str
     role: str
@@ -19,18 +19,18 @@ Cell = str | Painted
 
 
 class Worded(str):
-    """A value in words for people; TSV has it `raw`."""
+    """A value formatted for people. TSV output uses `raw` instead."""
 
     raw: str
 
     def __new__(cls, words: str, raw: object) -> "Worded":
-        worded = super().__new__(cls, words)
-        worded.raw = str(raw)
-        return worded
+        value = super().__new__(cls, words)
+        value.raw = str(raw)
+        return value
 
 
 MISSING = Worded("-", "")
-"""The cell of a value that is not known or not set."""
+"""The table cell for a value that is unknown or not set."""
 
 _GREEN, _YELLOW, _RED, _DIM, _BOLD = "32", "33", "31", "2", "1"
 _COLORS: Mapping[str, str] = {
@@ -49,24 +49,24 @@ CELL_SEVERITY = ("failed", "missing", "degraded", "unknown", "pending", "unexpec
 
 
 def paint(text: str, role: str) -> str:
-    """`text` in the colour of `role`, as it is when the role has none."""
+    """Return `text` in the colour of `role`, or unchanged if the role has no colour."""
     code = _COLORS.get(role)
     return f"\x1b[{code}m{text}\x1b[0m" if code and text else text
 
 
 def clipped(line: str, width: int) -> str:
-    """A line that may be painted, in at most `width` columns; `>` marks where it was cut."""
-    letters = [found for found in re.finditer(r"\x1b\[\d+m|(.)", line) if found[1]]
-    if len(letters) <= width:
+    """Truncate a line, which may contain colour codes, to `width` columns. `>` marks the cut."""
+    characters = [match for match in re.finditer(r"\x1b\[\d+m|(.)", line) if match[1]]
+    if len(characters) <= width:
         return line
-    kept = line[: letters[width - 1].start()]
-    return kept + ("\x1b[0m>" if "\x1b" in kept else ">")
+    head = line[: characters[width - 1].start()]
+    return head + ("\x1b[0m>" if "\x1b" in head else ">")
 
 
 def printable(text: str) -> str:
-    """`text` with everything that could move a cursor or hide text (controls, bidi marks) written out as an escape.
+    """Escape all characters that could move the cursor or hide text (control characters and bidi marks).
 
-    Vendor names, aliases and reasons come from other nodes and from arrays; none of them may speak to the terminal.
+    Vendor names, aliases and reasons come from other nodes and from arrays, so they must not be able to control the terminal.
     """
     if text.isprintable():
         return text
@@ -74,38 +74,41 @@ def printable(text: str) -> str:
 
 
 def one_line(text: str) -> str:
-    """`text` on one printable line, without the secret of a join token. Blanks within a line stay: they may be part of a name."""
+    """Return `text` as one printable line, with the secrets of join tokens masked.
+
+    Spaces within a line are preserved, because they may be part of a name.
+    """
     return printable(re.sub(r"\s*[\r\n]\s*", " ", masked(text.strip())))
 
 
 def aligned(header: Sequence[str], rows: Iterable[Sequence[Cell]], *, color: bool, indent: str = "") -> list[str]:
-    """The lines of a table: columns as wide as their widest cell, two blanks between, nothing at the end of a line."""
+    """Return the lines of a table. Columns are as wide as their widest cell and two spaces apart, with no trailing spaces."""
     plain = [[printable(_text(cell)) for cell in row] for row in rows_list(rows)]
     roles = [[cell.role if isinstance(cell, Painted) else "" for cell in row] for row in rows_list(rows)]
     widths = [len(title) for title in header]
     for row in plain:
         widths = [max(width, len(text)) for width, text in zip(widths, row, strict=True)]
     lines = [paint_if(indent + _joined(header, widths), "bold", color)] if any(header) else []
-    for row, marks in zip(plain, roles, strict=True):
+    for row, row_roles in zip(plain, roles, strict=True):
         padded = [text.ljust(width) for text, width in zip(row, widths, strict=True)]
         last = max((i for i, text in enumerate(row) if text), default=0)
         cells = [
-            paint(text.rstrip(), mark) + " " * (len(text) - len(text.rstrip())) if color else text
-            for text, mark in zip(padded[: last + 1], marks, strict=False)
+            paint(text.rstrip(), role) + " " * (len(text) - len(text.rstrip())) if color else text
+            for text, role in zip(padded[: last + 1], row_roles, strict=False)
         ]
         lines.append(indent + "  ".join(cells).rstrip())
     return lines
 
 
 def tsv(header: Sequence[str], rows: Iterable[Sequence[Cell]]) -> Iterator[str]:
-    """The lines of a TSV document with its header and raw values; tabs and newlines in a value are escaped, a missing value is empty."""
+    """Yield the lines of a TSV document: the header, then raw values. Tabs and newlines are escaped, and missing values are empty."""
     yield "\t".join(title.lower().replace(" ", "_") for title in header)
     for row in rows:
         yield "\t".join(printable(text.raw if isinstance(text, Worded) else text) for text in map(_text, row))
 
 
 def size_text(size: Any) -> str:
-    """A size in bytes with a binary unit and at most one decimal; `-` when it is not known."""
+    """Format a size in bytes with a binary unit and at most one decimal, or as `-` if it is unknown."""
     if not isinstance(size, int) or size <= 0:
         return MISSING
     value = float(size)
@@ -117,7 +120,7 @@ def size_text(size: Any) -> str:
 
 
 def age_text(seconds: Any) -> str:
-    """An age in seconds as people say it; `-` when it is not known."""
+    """Format an age in seconds with a suitable unit, or as `-` if it is unknown."""
     if not isinstance(seconds, int | float):
         return MISSING
     if seconds < 10:
@@ -129,29 +132,29 @@ def age_text(seconds: Any) -> str:
 
 
 def severity(state: Any, order: Sequence[str]) -> int:
-    """The rank of a state in `order`; a state that a newer agent invented comes first, because nobody can tell."""
+    """Return the rank of a state in `order`. An unknown state from a newer agent ranks first, because it might be serious."""
     return order.index(state) if state in order else -1
 
 
 def counts_text(counts: Mapping[str, Any], order: Sequence[str]) -> str:
-    """`1 degraded, 3 healthy`: worst first, without zeros."""
-    named = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity(item[0], order))
-    said = ", ".join(f"{n} {'down on some nodes' if state == 'partial' else state}" for state, n in named)
-    return Worded(said or MISSING, ",".join(f"{state}={n}" for state, n in named))
+    """Format counts by state as `1 degraded, 3 healthy`: worst first, without zeros."""
+    nonzero = sorted(((state, n) for state, n in counts.items() if n), key=lambda item: severity(item[0], order))
+    text = ", ".join(f"{n} {'down on some nodes' if state == 'partial' else state}" for state, n in nonzero)
+    return Worded(text or MISSING, ",".join(f"{state}={n}" for state, n in nonzero))
 
 
-def more_nodes(count: int, in_trouble: int) -> str:
-    """The line for nodes that a screen has no room for."""
-    return f"and {count} more node{'' if count == 1 else 's'}" + (f", {in_trouble} with trouble" if in_trouble else "")
+def more_nodes(count: int, unhealthy: int) -> str:
+    """Return the summary line for the nodes that do not fit on the screen."""
+    return f"and {count} more node{'' if count == 1 else 's'}" + (f", {unhealthy} with trouble" if unhealthy else "")
 
 
 def short(digest: Any, length: int = 12) -> str:
-    """The beginning of a digest or key, `-` for none."""
+    """Return the first characters of a digest or key, or `-` if there is none."""
     return Worded(str(digest)[:length], digest) if digest else MISSING
 
 
 def text_of(value: Any) -> str:
-    """A JSON value in a table cell: `-` for none, lists joined by commas."""
+    """Format a JSON value for a table cell. An empty value becomes `-`, and lists are joined with commas."""
     if value is None or value == "":
         return MISSING
     if isinstance(value, bool):
@@ -162,12 +165,12 @@ def text_of(value: Any) -> str:
 
 
 def paint_if(text: str, role: str, color: bool) -> str:
-    """`text`, coloured if `color`."""
+    """Return `text`, coloured if `color` is true."""
     return paint(text, role) if color else text
 
 
 def rows_list(rows: Iterable[Sequence[Cell]]) -> Sequence[Sequence[Cell]]:
-    """Rows that can be read more than once."""
+    """Return the rows as a sequence that can be iterated more than once."""
     return rows if isinstance(rows, list | tuple) else list(rows)
 
 

@@ -1,4 +1,4 @@
-"""What holds around every command: usable standard streams, and an exit status in place of a traceback."""
+"""The wrapper around every command. It prepares the standard streams and turns errors into exit statuses."""
 
 import os
 import sys
@@ -11,11 +11,11 @@ from store.errors import PathmeshError
 
 INTERRUPTED = 130
 BROKEN_PIPE = 141
-"""What a shell reports of a program that a signal ended: 128 and the number of SIGINT, SIGPIPE."""
+"""Exit statuses that a shell reports for a program killed by SIGINT or SIGPIPE: 128 plus the signal number."""
 
 
 def run_command(console: Console, command: Callable[[], object]) -> int:
-    """Run a command. The exit status is that of its error, else the number that it returns, else 0."""
+    """Run a command and return its exit status: that of its error, otherwise the integer it returns, otherwise 0."""
     _open_closed_streams()
     _forgiving_streams()
     try:
@@ -33,19 +33,19 @@ def run_command(console: Console, command: Callable[[], object]) -> int:
 
 
 def _open_closed_streams() -> None:
-    """Let a standard stream that the caller has closed lead nowhere: each command has three, and no other file gets its number."""
+    """Open /dev/null for each standard stream that the caller has closed, so that no other file gets its descriptor."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
 
 
 def _forgiving_streams() -> None:
-    """Let no character that a terminal does not know end a command: it is written out as an escape."""
+    """Escape characters that the terminal's encoding lacks, instead of failing on them."""
     for stream, errors in ((sys.stdin, "surrogateescape"), (sys.stdout, "backslashreplace"), (sys.stderr, "backslashreplace")):
         if isinstance(stream, TextIOWrapper):
             stream.reconfigure(errors=errors)
 
 
 def _drop_stdout() -> None:
-    """Nobody reads any more: let the interpreter's last flush go nowhere instead of failing."""
+    """Redirect stdout to /dev/null after a broken pipe, so that the interpreter's final flush does not fail."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

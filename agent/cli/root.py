@@ -61,18 +61,18 @@ def _show_version(ctx: click.Context, param: click.Parameter, value: bool) -> No
 
 
 class _Program(Root):
-    """A wrong option before `check` ends as one behind it does."""
+    """The root group, which reports an invalid option before `check` in the same way as one after it."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         words = list(args)
         try:
             return super().parse_args(ctx, args)
-        except click.UsageError as fault:
+        except click.UsageError as error:
             if next((word for word in words if word in self.places), None) != "check":
                 raise
             from agent.cli.commands.check import misused
 
-            misused(ctx, fault, words)
+            misused(ctx, error, words)
 
 
 root = _Program(

@@ -1,4 +1,4 @@
-"""From a word that is no command to the commands that were probably meant. None of them is run."""
+"""Suggestions ("did you mean") for a mistyped or unknown command. A suggested command is never run."""
 
 from collections.abc import Iterator
 from difflib import get_close_matches
@@ -15,7 +15,7 @@ _ALIKE = (
     ("scan", "discover"),
     ("accept", "ack", "acknowledge"),
 )
-"""Verbs that other programs have for one thing."""
+"""Groups of verbs that other programs use for the same action."""
 
 _ELSEWHERE = {
     **{verb: f"systemctl {verb} pathmesh" for verb in ("start", "stop", "restart", "enable", "disable")},
@@ -39,25 +39,25 @@ _ELSEWHERE = {
     "lun disable": "pathmesh lun set LUN disable=1",
     "lun enable": "pathmesh lun unset LUN disable",
 }
-"""By group and word; the first of verbs that are alike stands for all."""
+"""Suggested command lines by group and word. The first verb of a group in `_SYNONYMS` represents the whole group."""
 
 
 def meant(ctx: click.Context, word: str) -> list[str]:
-    """What `word` may stand for in the group of `ctx`: commands of that group by their names, others as whole command lines."""
+    """Return suggestions for `word` in the current group: names of commands in that group, or whole command lines for others."""
     word = word.lower()
-    own = _names(ctx, ctx.command)
-    alike = next((verbs for verbs in _ALIKE if word in verbs), (word,))
+    commands = _names(ctx, ctx.command)
+    synonyms = next((verbs for verbs in _ALIKE if word in verbs), (word,))
     if word == "help":
         return [f"{ctx.command_path} --help"]
-    if place := _ELSEWHERE.get(alike[0] if ctx.parent is None else f"{ctx.command.name} {alike[0]}"):
-        return [place]
-    if found := [name for name in own if name in alike]:
-        return found
-    if alike[0] in ("ls", "show") and (found := [name for name in own if name in ("ls", "show")]):
-        return found
-    if ctx.parent is not None and len(alike) > 1:  # such a verb of another group acts on something else
+    if command_line := _ELSEWHERE.get(synonyms[0] if ctx.parent is None else f"{ctx.command.name} {synonyms[0]}"):
+        return [command_line]
+    if matches := [name for name in commands if name in synonyms]:
+        return matches
+    if synonyms[0] in ("ls", "show") and (matches := [name for name in commands if name in ("ls", "show")]):
+        return matches
+    if ctx.parent is not None and len(synonyms) > 1:  # the same verb in another group would act on something else
         return []
-    return list(_anywhere(ctx, word)) or list(_anywhere(ctx, alike[0])) or get_close_matches(word, own)
+    return list(_anywhere(ctx, word)) or list(_anywhere(ctx, synonyms[0])) or get_close_matches(word, commands)
 
 
 def _anywhere(ctx: click.Context, verb: str) -> Iterator[str]:

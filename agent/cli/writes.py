@@ -1,7 +1,8 @@
-"""What all writes share: `--digest`, `--reason`, `--dry-run`, the way of a digest, and how the outcome is told.
+"""Support for all commands that change the configuration: `--digest`, `--reason`, `--dry-run`, input files and result reporting.
 
-A write names the digest it was made from. Without --digest the command reads the document, changes it and writes with the digest it
-read; it never repeats a refused write, because what was refused was made from a state that is gone.
+Writes use optimistic concurrency control: each one carries the digest of the configuration that it is based on. Without --digest,
+the command reads the document, changes it, and writes with the digest that it read. A refused write is never retried, because it
+was based on a state that no longer exists.
 """
 
 import os
@@ -15,7 +16,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import click
 
-from agent.cli.base import Misuse, WholeNumber, exits
+from agent.cli.base import IntParamType, Misuse, exits
 from agent.cli.client import AgentClient, quoted
 from agent.cli.console import Console
 from agent.cli.errors import ApiError
@@ -38,18 +39,18 @@ _TEXT_REFUSED = (HTTPStatus.BAD_REQUEST, HTTPStatus.REQUEST_ENTITY_TOO_LARGE, HT
 
 _ISSUES_NAMED = 10
 MOST_NAMED = 50
-"""So many LUNs that a write takes away or changes are told by name; with --verbose all are."""
+"""How many removed or changed LUNs are listed by name. With --verbose, all are listed."""
 
 DIGEST_CHARS = 64
 _DIGEST = re.compile(r"[0-9a-f]{8,64}")
-"""Eight digits or more do not fit another state by chance."""
+"""A digest or a prefix of one. Eight digits are enough to rule out an accidental match with another state."""
 
 _DURATION = re.compile(r"(?:(\d+)w)?(?:(\d+)d)?(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?")
 _UNIT_SECONDS = (604800, 86400, 3600, 60, 1)
 
 
 class Write(NamedTuple):
-    """How a write is meant: from which state, why, and whether it is one at all."""
+    """The options of a write: the digest it is based on, the reason for it, and whether it is a dry run."""
 
     digest: str | None
     reason: str | None
@@ -61,7 +62,7 @@ class Write(NamedTuple):
         return {"reason": self.reason, "dry_run": "true" if self.dry_run else None}
 
     def body(self, **content: Any) -> dict[str, Any]:
-        """A JSON body with the reason in it."""
+        """Return a JSON body with `content` and the reason."""
         return {**content, "reason": self.reason} if self.reason else content
 
     @property
@@ -70,7 +71,7 @@ class Write(NamedTuple):
         return {"dry_run": "true" if self.dry_run else None}
 
 
-class Duration(WholeNumber):
+class Duration(IntParamType):
     """A duration: seconds, or numbers with the units w, d, h, m, s, largest first."""
 
     name = "duration"
@@ -82,22 +83,22 @@ class Duration(WholeNumber):
         if text.isascii() and text.isdigit():
             seconds = int(text)
         else:
-            found = _DURATION.fullmatch(text)
-            seconds = sum(int(n or 0) * unit for n, unit in zip(found.groups(), _UNIT_SECONDS, strict=True)) if found else 0
+            match = _DURATION.fullmatch(text)
+            seconds = sum(int(n or 0) * unit for n, unit in zip(match.groups(), _UNIT_SECONDS, strict=True)) if match else 0
         if seconds <= 0:
             self.fail(f"{text!r} is no duration: write it like 90s, 15m, 1h30m, 7d", param, ctx)
         return seconds
 
 
 def write_options(command: F) -> F:
-    """Give a command the options of a write, handed to it as one `write` argument."""
+    """Add --digest, --reason and --dry-run to a command. The command receives them as one `write` argument."""
 
     @digest_option
     @click.option("--reason", metavar="TEXT", help="Why, for the history.")
     @click.option("--dry-run", is_flag=True, help="Validate and show the difference, write nothing.")
     @wraps(command)
-    def with_write(*args: Any, digest: str | None, reason: str | None, dry_run: bool, **more: Any) -> Any:
-        return command(*args, write=Write(digest, reason, dry_run), **more)
+    def with_write(*args: Any, digest: str | None, reason: str | None, dry_run: bool, **kwargs: Any) -> Any:
+        return command(*args, write=Write(digest, reason, dry_run), **kwargs)
 
     return with_write  # type: ignore[return-value]
 
@@ -112,51 +113,54 @@ def _digest(ctx: click.Context, param: click.Parameter, value: str | None) -> st
 
 
 def digest_option(command: F) -> F:
-    """Give a command the option --digest, which the API knows as If-Match."""
-    told = "Only if the configuration still has this digest, whole or as `status` shows it."
-    return click.option("digest", "--digest", "--if-match", metavar="D", callback=_digest, help=told)(command)
+    """Add the --digest option to a command. The API receives the value as `If-Match`."""
+    help_text = "Only if the configuration still has this digest, whole or as `status` shows it."
+    return click.option("digest", "--digest", "--if-match", metavar="D", callback=_digest, help=help_text)(command)
 
 
 def digest_for(client: AgentClient, write: Write, read: str = DEFAULTS) -> str:
-    """The digest to write with: the one given, else the one of the document that `read` shows now. Raises ConflictError as `guarding`."""
+    """Return the digest for a write: the given one, or else the current digest at `path`.
+
+    Raises `ConflictError` as `resolve_digest` does.
+    """
     return guarding(write, lambda: str(client.get(read)["digest"]))
 
 
-def guarding(write: Write, present: Callable[[], str]) -> str:
-    """The whole digest to write with: the one given, which the agent judges, else the `present` one.
+def guarding(write: Write, fetch_current: Callable[[], str]) -> str:
+    """Return the full digest for a write: the given one, which the agent verifies, or else the current one.
 
-    One that was given cut short, as people are shown it, must be the beginning of the present one: ConflictError if it is not.
+    An abbreviated digest, as shown to users, must be a prefix of the current digest. Raises `ConflictError` if it is not.
     """
     if write.digest is not None and len(write.digest) == DIGEST_CHARS:
         return write.digest
-    whole = present()
-    if write.digest is not None and not whole.startswith(write.digest):
-        raise _stale(write.digest, whole)
-    return whole
+    current = fetch_current()
+    if write.digest is not None and not current.startswith(write.digest):
+        raise _stale(write.digest, current)
+    return current
 
 
 def check_digest(client: AgentClient, write: Write, read: str = DEFAULTS) -> None:
-    """Refuse a write whose --digest is not that of `read` now, for addresses that are guarded by something else.
+    """Raise `ConflictError` if --digest does not match the current digest at `path`. Without --digest, nothing is fetched.
 
-    Raises ConflictError; without --digest nothing is read.
+    This is for endpoints whose `If-Match` is something other than this digest.
     """
     if write.digest is not None:
-        present = str(client.get(read)["digest"])
-        if not present.startswith(write.digest):
-            raise _stale(write.digest, present)
+        current = str(client.get(read)["digest"])
+        if not current.startswith(write.digest):
+            raise _stale(write.digest, current)
 
 
-def _stale(given: str, present: str) -> ConflictError:
-    message = f"the configuration changed since it was read: its digest was {short(given)}, and is {short(present)} now"
+def _stale(given: str, current: str) -> ConflictError:
+    message = f"the configuration changed since it was read: its digest was {short(given)}, and is {short(current)} now"
     return ConflictError(message, code="stale-digest")
 
 
 def assignments(words: tuple[str, ...]) -> dict[str, str]:
-    """`k=v` words as options; names may be written with `_`. Raises Misuse for a word that is none."""
+    """Parse `OPTION=VALUE` arguments. Names may be written with `_`. Raises `CliUsageError` for a malformed argument."""
     options: dict[str, str] = {}
     for word in words:
         name, equals, value = word.partition("=")
-        value = value.lstrip() if name.endswith(" ") else value  # `comment = x` in quotes, as files have it
+        value = value.lstrip() if name.endswith(" ") else value  # a quoted `comment = x`, as written in files
         name = option_name(name)
         if not equals or not name:
             raise Misuse(f"{word!r} is no assignment: expected OPTION=VALUE")
@@ -169,17 +173,17 @@ def assignments(words: tuple[str, ...]) -> dict[str, str]:
 
 
 def option_name(name: str) -> str:
-    """The canonical spelling of a configuration option."""
+    """Return the canonical spelling of a configuration option."""
     return name.strip().replace("_", "-")
 
 
 def section_path(base: str, name: str) -> str:
-    """The address of one section."""
+    """Return the API path of one configuration section."""
     return f"{base}/{quoted(name)}"
 
 
 def report(console: Console, answer: Mapping[str, Any], *, what: str = "") -> None:
-    """Tell the outcome of a write: the body as JSON or TSV, else the difference of a dry run and one line on standard error."""
+    """Print the result of a write as JSON or TSV, or else as one line on standard error. A dry run also prints its diff."""
     if console.output == "json":
         console.json(answer)
         return
@@ -199,52 +203,53 @@ def report(console: Console, answer: Mapping[str, Any], *, what: str = "") -> No
     else:
         if console.verbose:
             console.diff(diff)
-        named = what or ", ".join(changed[:5]) + (f" and {len(changed) - 5} more" if len(changed) > 5 else "")
-        digest = answer.get("overrides_digest" if changed == ["overrides"] else "digest")  # the one that guards the next write
+        summary = what or ", ".join(changed[:5]) + (f" and {len(changed) - 5} more" if len(changed) > 5 else "")
+        digest = answer.get("overrides_digest" if changed == ["overrides"] else "digest")  # the digest that the next write needs
         count = len(answer.get("edits") or ())
         edit = f"edit {edit_text(answer['edit'])}" if count < 2 else f"{count} edits, the last is {edit_text(answer['edit'])}"
-        console.say(f"changed {named} ({edit}, digest {short(digest)})")
+        console.say(f"changed {summary} ({edit}, digest {short(digest)})")
 
 
 def told_first(console: Console, write: Write, send: Callable[[Write], dict[str, Any]], *, ask: bool = True) -> dict[str, Any]:
-    """Do a write after a dry run of it: the LUNs that it takes away or changes are told before.
+    """Do a dry run, list the LUNs that the write removes or changes, and then write.
 
-    At a terminal it is asked whether that is meant, if any LUN goes; not (`ask`) if the user named them. Raises click.Abort for a no.
+    On a terminal, ask for confirmation if any LUN is removed or disabled. Pass `ask=False` if the user named those LUNs explicitly.
+    Raises `click.Abort` if the user declines.
     """
-    trial = send(write._replace(dry_run=True))
-    lost = any(lun["becomes"] != "changed" for lun in trial.get("luns") or ())
-    asks = ask and lost and not write.dry_run and interactive()
-    tell_luns(console, trial, asks=asks)
+    preview = send(write._replace(dry_run=True))
+    loses_luns = any(lun["becomes"] != "changed" for lun in preview.get("luns") or ())
+    prompts = ask and loses_luns and not write.dry_run and interactive()
+    tell_luns(console, preview, asks=prompts)
     if write.dry_run:
-        return trial
-    if asks and not click.confirm("Write this?", default=True, err=True):
+        return preview
+    if prompts and not click.confirm("Write this?", default=True, err=True):
         raise click.Abort
     return send(write)
 
 
 def tell_luns(console: Console, answer: Mapping[str, Any], *, asks: bool = False) -> None:
-    """Tell on standard error which LUNs a write removes, disables and changes; with --quiet too if a question follows (`asks`)."""
+    """List on standard error the LUNs that a write removes, disables or changes. If a prompt follows, --quiet is ignored."""
     luns = answer.get("luns") or ()
     for becomes, verb in (("changed", "changes"), ("disabled", "disables"), ("removed", "removes")):
-        named = [str(lun["wwid"]) + (f" ({lun['alias']})" if lun.get("alias") else "") for lun in luns if lun["becomes"] == becomes]
-        if named and (asks or not console.quiet):
-            names = listed(named, len(named) if console.verbose else MOST_NAMED)
-            click.echo(one_line(f"{verb} {len(named)} LUN{'s' if len(named) > 1 else ''}: {names}"), err=True)
+        labels = [str(lun["wwid"]) + (f" ({lun['alias']})" if lun.get("alias") else "") for lun in luns if lun["becomes"] == becomes]
+        if labels and (asks or not console.quiet):
+            names = listed(labels, len(labels) if console.verbose else MOST_NAMED)
+            click.echo(one_line(f"{verb} {len(labels)} LUN{'s' if len(labels) > 1 else ''}: {names}"), err=True)
 
 
 def interactive() -> bool:
-    """Whether a person can be asked."""
+    """Return whether the user can be prompted."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
 def edit_text(edit: Any) -> str:
-    """An edit's dot with its actor cut short."""
+    """Format an edit's dot with an abbreviated actor."""
     actor, colon, counter = str(edit).partition(":")
     return f"{actor[:8]}{colon}{counter}"
 
 
 def read_document(source: str, own_words: OwnWords) -> str:
-    """The text of a file, or of standard input for `-`. Raises Misuse when it cannot be read."""
+    """Read a file, or standard input for `-`, as text. Raises `CliUsageError` if it cannot be read."""
     try:
         return read_text(read_bytes(source), own_words)
     except InvalidText as error:
@@ -252,54 +257,55 @@ def read_document(source: str, own_words: OwnWords) -> str:
 
 
 def read_bytes(source: str) -> bytes:
-    """What is in a file, or in standard input for `-`.
+    """Read a file, or standard input for `-`.
 
-    Raises Misuse when it cannot be read, UsageError `request-too-large` if it is longer than any text that the agent takes.
+    Raises `CliUsageError` if it cannot be read, and `UsageError` (`request-too-large`) if it is longer than any text that the agent
+    accepts.
     """
     from pathlib import Path
 
-    most = 2 * limit("document_request_bytes") + 2  # UTF-16 takes twice the room, and a mark
+    max_bytes = 2 * limit("document_request_bytes") + 2  # UTF-16 needs twice the space, plus a byte order mark
     if not source:
         raise Misuse("the name of the file is empty")
     try:
         if source == "-":
-            data = sys.stdin.buffer.read(most + 1)
+            data = sys.stdin.buffer.read(max_bytes + 1)
         else:
             with Path(source).open("rb") as stream:
-                data = stream.read(most + 1)
+                data = stream.read(max_bytes + 1)
     except OSError as error:
         raise Misuse(f"{source_name(source)}: {error.strerror}") from None
     try:
-        check_length(data, most)
+        check_length(data, max_bytes)
     except InvalidText as error:
-        message = f"{source_name(source)}: more than {most:,} bytes were read up to line {error.issues[0].line}"
+        message = f"{source_name(source)}: more than {max_bytes:,} bytes were read up to line {error.issues[0].line}"
         raise UsageError(f"{message}: the file is too long, or never ends", code="request-too-large", hint=error.hint) from None
     return data
 
 
 def names_nothing(source: str) -> bool:
-    """Whether a FILE argument is the name for nothing at all. Only the name counts: any other source that is empty may be a mistake."""
+    """Return whether a FILE argument is /dev/null. Only the name counts, because any other empty input may be a mistake."""
     return source == os.devnull
 
 
 def source_name(source: str) -> str:
-    """How a FILE argument is called in messages."""
+    """Return the name of a FILE argument for use in messages."""
     return "standard input" if source == "-" else source
 
 
 def in_file(problem: Mapping[str, Any], source: str) -> dict[str, Any]:
-    """A problem of a text as one of a file: its place is `FILE:LINE:COLUMN`, as compilers write it."""
+    """Return a copy of a problem with its location as `FILE:LINE:COLUMN`, the format that compilers use."""
     line, column = int(problem.get("line") or 0), int(problem.get("column") or 0)
-    place, message = source_name(source), str(problem.get("message") or "")
+    location, message = source_name(source), str(problem.get("message") or "")
     if line:
-        place += f":{line}:{column}" if column else f":{line}"
+        location += f":{line}:{column}" if column else f":{line}"
         message = message.removeprefix(f"line {line}, column {column}: ").removeprefix(f"line {line}: ")
-    return {**problem, "key": place, "option": None, "message": message}
+    return {**problem, "key": location, "option": None, "message": message}
 
 
 @contextmanager
 def naming(source: str) -> Iterator[None]:
-    """Name the file in the message of a refusal that is about its text; a stale digest or an open conflict is not."""
+    """Add the file name to an `ApiError` about the file's content. Other errors, such as a stale digest or a conflict, are unchanged."""
     try:
         yield
     except ApiError as error:
@@ -311,7 +317,7 @@ def naming(source: str) -> Iterator[None]:
 
 @contextmanager
 def hint_if_exists(command: str) -> Iterator[None]:
-    """Name the command that changes what an `add` found there already, in place of the API's hint at its own method."""
+    """Replace the API's hint for an `exists` error with the command that changes the existing entry."""
     try:
         yield
     except ApiError as error:
@@ -322,7 +328,7 @@ def hint_if_exists(command: str) -> Iterator[None]:
 
 @contextmanager
 def unless_done(console: Console, answer: Callable[[], Mapping[str, Any]]) -> Iterator[None]:
-    """End the command well if the agent says that exactly this was done before. `answer()` is what --json gets then."""
+    """Exit successfully if the agent reports that exactly this change was already made. With --json, print `answer()`."""
     try:
         yield
     except ApiError as error:

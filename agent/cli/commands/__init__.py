@@ -1,1 +1,1 @@
-"""The commands of `pathmesh`, one module a subject."""
+"""The `pathmesh` commands, with one module per subject."""

@@ -1,4 +1,4 @@
-"""`pathmesh alerts`: whether this node can call for help."""
+"""The `pathmesh alerts` commands, which test this node's alert destinations."""
 
 import click
 
@@ -21,14 +21,14 @@ def test(console: Console) -> None:
     It uses the settings with which it was started. A test counts as a try: one that works ends `alert-failed`.
     """
     body = console.client(3 * limit("alert_seconds")).request("POST", "/v1/alerts/test").json()
-    tries = body["destinations"]
+    results = body["destinations"]
     if console.output == "json":
         console.json(body)
     else:
         rows = [
-            [each["destination"], "sent" if each["sent"] else "failed", ": ".join(filter(None, (each["error"], each["said"])))]
-            for each in tries
+            [result["destination"], "sent" if result["sent"] else "failed", ": ".join(filter(None, (result["error"], result["said"])))]
+            for result in results
         ]
         console.table(("DESTINATION", "RESULT", "WHY"), rows)
-    if not all(each["sent"] for each in tries):
+    if not all(result["sent"] for result in results):
         exits(FAILED)

@@ -1,4 +1,4 @@
-"""`pathmesh backup` and `pathmesh restore`: this node's database and keys as one file."""
+"""The `pathmesh backup` and `restore` commands, which save and restore this node's database and keys as one file."""
 
 from pathlib import Path
 
@@ -49,11 +49,11 @@ def restore(console: Console, file: Path) -> None:
     Example:
       systemctl stop pathmesh && pathmesh restore /root/n1.backup && systemctl start pathmesh
     """
-    from agent.statedir.restore import restore as bring_back
+    from agent.statedir.restore import restore as restore_backup
 
-    label, kept = bring_back(console.settings(), file)
+    label, previous = restore_backup(console.settings(), file)
     if console.output == "json":
-        console.json({"file": str(file), "kept": str(kept) if kept else None, **msgspec.structs.asdict(label)})
-    if kept:
-        console.say(f"what was here is kept in {kept}")
+        console.json({"file": str(file), "kept": str(previous) if previous else None, **msgspec.structs.asdict(label)})
+    if previous:
+        console.say(f"what was here is kept in {previous}")
     console.say(f"{label.node} of cluster {label.cluster} is back as of {label.made}; unless it runs elsewhere: systemctl start pathmesh")

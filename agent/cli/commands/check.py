@@ -1,4 +1,4 @@
-"""`pathmesh check`: a monitoring plugin. Whatever goes wrong with it is one line on standard output, and UNKNOWN."""
+"""The `pathmesh check` command, a monitoring plugin. Any failure of the check itself is one line on standard output and UNKNOWN."""
 
 import re
 from collections.abc import Mapping, Sequence
@@ -12,32 +12,32 @@ from agent.cli.output import one_line
 from store.errors import PathmeshError
 
 STATUSES = ("OK", "WARNING", "CRITICAL", "UNKNOWN")
-"""In the order of their exit statuses."""
+"""The plugin statuses, indexed by exit status."""
 TIMEOUT_SECONDS = 8.0
-"""NRPE gives up after ten."""
+"""Timeout for the request to the agent. NRPE gives up after ten seconds."""
 SUMMARY_BYTES = 800
-"""NRPE 2 carries 1024 bytes, and the performance data come last."""
+"""Maximum length of the summary. NRPE 2 transmits only 1024 bytes, and the performance data comes last."""
 
 
 class _Plugin(Command):
-    """To a monitoring system the usual exit status of a wrong argument, 2, means CRITICAL."""
+    """A command that exits with UNKNOWN on a usage error. A monitoring system would read the usual exit status, 2, as CRITICAL."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         words = list(args)
         try:
             return super().parse_args(ctx, args)
-        except click.UsageError as fault:
-            misused(ctx, fault, words)
+        except click.UsageError as error:
+            misused(ctx, error, words)
 
 
 def misused(ctx: click.Context, fault: click.UsageError, words: Sequence[str]) -> NoReturn:
-    """End as a plugin does that was called wrongly, with these words."""
-    said = _unknown(f"{fault.format_message().removesuffix('.')}; see pathmesh check --help")
-    _end(ctx.ensure_object(Console), said, checkmk="--checkmk" in words)
+    """Report a usage error as UNKNOWN and exit. `words` are the command-line arguments."""
+    result = _unknown(f"{fault.format_message().removesuffix('.')}; see pathmesh check --help")
+    _end(ctx.ensure_object(Console), result, checkmk="--checkmk" in words)
 
 
 def _once(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> str | None:
-    """Of two values click would take the last, and the first would pass for checked."""
+    """Reject a repeated or empty option. click would use only the last value, and the user would assume that both were checked."""
     if len(values) > 1 or not all(value.strip() for value in values):
         raise click.BadParameter("it takes one name, once")
     return values[0] if values else None
@@ -62,14 +62,14 @@ def check(console: Console, lun: str | None, node: str | None, storage: str | No
     """
     query = {"lun": lun, "node": node, "storage": storage, "luns": "true" if checkmk else None}
     try:
-        said = console.client(TIMEOUT_SECONDS).get("/v1/check", query)
-        for each in (said, *said.get("luns", ())):
-            _local_check(each)  # all can be read before anything is printed
-    except PathmeshError as fault:
-        said = _unknown(fault.message)
-    except Exception as fault:  # Python's own exit status for it, 1, means WARNING
-        said = _unknown(f"the check itself failed: {fault!r}")
-    _end(console, said, checkmk=checkmk, whole=lun is None and storage is None)
+        result = console.client(TIMEOUT_SECONDS).get("/v1/check", query)
+        for entry in (result, *result.get("luns", ())):
+            _local_check(entry)  # verify that every entry can be formatted before anything is printed
+    except PathmeshError as error:
+        result = _unknown(error.message)
+    except Exception as error:  # an uncaught exception would exit with 1, which means WARNING
+        result = _unknown(f"the check itself failed: {error!r}")
+    _end(console, result, checkmk=checkmk, whole=lun is None and storage is None)
 
 
 def _unknown(why: str) -> dict[str, Any]:
@@ -91,13 +91,13 @@ def _end(console: Console, said: Mapping[str, Any], *, checkmk: bool, whole: boo
 
 
 def _local_check(said: Mapping[str, Any]) -> str:
-    """The service is named by the WWID: it keeps its history when the alias changes."""
+    """Format a result as a Checkmk local check. The service is named after the WWID, so it keeps its history if the alias changes."""
     name = "Pathmesh LUN " + re.sub(r"[^A-Za-z0-9_.:-]", "_", said["id"]) if "id" in said else "Pathmesh"
     values = "|".join(f"{name}={value}" for name, value in said["values"].items())
     return f'{STATUSES.index(said["status"])} "{name}" {values or "-"} {_summary(said)}'
 
 
 def _summary(said: Mapping[str, Any]) -> str:
-    """Without a bar: behind one begin the performance data."""
+    """Return the summary, truncated and without `|`, which would start the performance data."""
     text = one_line(said["summary"]).replace("|", "/").encode(errors="replace")
     return text[:SUMMARY_BYTES].decode(errors="ignore") + ("..." if len(text) > SUMMARY_BYTES else "")

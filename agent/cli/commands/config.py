@@ -1,4 +1,4 @@
-"""`pathmesh config`: the whole configuration as one SectionConfig text."""
+"""The `pathmesh config` commands, which handle the whole configuration as one SectionConfig text."""
 
 import os
 from collections.abc import Mapping
@@ -169,8 +169,8 @@ def edit(console: Console, write: Write) -> None:
     from pathlib import Path
 
     client = console.client()
-    before, present = _text(client)
-    digest = guarding(write, lambda: present)
+    before, current = _text(client)
+    digest = guarding(write, lambda: current)
     with tempfile.NamedTemporaryFile("w", prefix="pathmesh-", suffix=".cfg", delete=False, encoding="utf-8") as stream:
         stream.write(before)
     file = Path(stream.name)
@@ -178,13 +178,13 @@ def edit(console: Console, write: Write) -> None:
         _edit_until_good(console, client, file, before, write, digest)
     except BaseException:
         if file.is_file():
-            click.echo(f"your text is kept in {file}", err=True)  # with --quiet too: nobody finds it otherwise
+            click.echo(f"your text is kept in {file}", err=True)  # even with --quiet, or the user could not find the file
         raise
     file.unlink()
 
 
 def _edit_until_good(console: Console, client: AgentClient, file: Any, before: str, write: Write, digest: str) -> None:
-    """Let a person edit until the text is accepted or they give up; raises what the last attempt was refused with."""
+    """Let the user edit until the text is accepted. If the user gives up, raise the error of the last attempt."""
     while True:
         _run_editor(str(file))
         try:
@@ -192,7 +192,7 @@ def _edit_until_good(console: Console, client: AgentClient, file: Any, before: s
             if text == before:
                 console.say("nothing to change")
                 return
-            trial = _put(client, text, write._replace(dry_run=True), digest)
+            preview = _put(client, text, write._replace(dry_run=True), digest)
         except (ApiError, UsageError) as error:
             if (isinstance(error, ApiError) and error.status not in (400, 422)) or not interactive():
                 raise
@@ -201,12 +201,12 @@ def _edit_until_good(console: Console, client: AgentClient, file: Any, before: s
                 raise
             continue
         if write.dry_run:
-            tell_luns(console, trial)
-            report(console, trial)
+            tell_luns(console, preview)
+            report(console, preview)
             return
-        tell_luns(console, trial)
+        tell_luns(console, preview)
         if console.output == "table":
-            console.diff(str(trial.get("diff") or ""))
+            console.diff(str(preview.get("diff") or ""))
         if interactive() and not click.confirm("Write this?", default=True, err=True):
             raise click.Abort
         report(console, _put(client, text, write, digest))
@@ -214,7 +214,7 @@ def _edit_until_good(console: Console, client: AgentClient, file: Any, before: s
 
 
 def _edited(file: Any) -> str:
-    """The text as the editor left it. Raises UsageError where there is none."""
+    """Return the text that the editor saved. Raises `UsageError` if the file cannot be read."""
     try:
         return read_text(file.read_bytes(), own_words)
     except OSError as error:
@@ -235,13 +235,13 @@ def _run_editor(path: str) -> None:
 
 
 def _text(client: AgentClient) -> tuple[str, str]:
-    """The stored text with its comments as people wrote them, and its digest."""
+    """Return the stored text, with comments in the form that users wrote them, and its digest."""
     response = client.request("GET", CONFIG, accept=TEXT)
     return for_people(response.text()), response.digest()
 
 
 def _put(client: AgentClient, text: str, write: Write, digest: str, *, empty: bool = False) -> dict[str, Any]:
-    """Replace the configuration by a text; with `empty` by nothing, which the agent takes from no text."""
+    """Replace the configuration with a text. With `empty`, clear it instead, since the agent refuses an empty text."""
     query, body = (write.flags, write.body(sections=[])) if empty else (write.query, text)
     answer: dict[str, Any] = client.request("PUT", CONFIG, query=query, body=body, if_match=digest).json()
     return answer
@@ -257,7 +257,7 @@ def _replace(console: Console, source: str, text: str, write: Write) -> dict[str
 
 
 def _remarks(body: Mapping[str, Any]) -> str:
-    """Problems and open conflicts as comment lines, which the format ignores everywhere."""
+    """Format problems and open conflicts as comment lines, which the format allows anywhere."""
     lines = [f"# conflict: {one_line(str(key))}: pathmesh conflicts" for key in body.get("conflicts") or ()]
     for problem in body.get("problems") or ():
         head, hint = problem_text(problem)

@@ -1,4 +1,4 @@
-"""`pathmesh conflicts` and `pathmesh resolve`: concurrent edits of one entry, and how a person settles them."""
+"""The `pathmesh conflicts` and `resolve` commands, which list and resolve concurrent edits of one entry."""
 
 import json
 import re
@@ -47,18 +47,18 @@ def conflicts(console: Console) -> None:
     The version marked `applied` is what every node uses until the conflict is resolved; below them stands why.
     """
     body = console.get("/v1/conflicts")
-    found = body["conflicts"]
+    open_conflicts = body["conflicts"]
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
         header = ("key", "number", "dot", "applied", "author", "wall", "reason", "value")
-        console.table(header, [row for conflict in found for row in _records(conflict)])
+        console.table(header, [row for conflict in open_conflicts for row in _records(conflict)])
     else:
-        for conflict in found:
+        for conflict in open_conflicts:
             console.lines(_lines(console, conflict))
-        if not found:
+        if not open_conflicts:
             console.say("no conflicts")
-    if found:
+    if open_conflicts:
         exits(CONFLICT)
 
 
@@ -82,16 +82,16 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
       pathmesh resolve defaults --value merged.txt --reason "both changes"
     """
     if (take is None) == (source is None):
-        both = "--take and --value are both given" if take is not None else "it is not said what to keep"
-        raise Misuse(f"{both}: give either --take or --value")
+        problem = "--take and --value are both given" if take is not None else "it is not said what to keep"
+        raise Misuse(f"{problem}: give either --take or --value")
     client = console.client()
     check_digest(client, write, OVERRIDES_PATH if key == OVERRIDES else DEFAULTS)
-    open_ones = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
-    key = key if key in open_ones else _lun_key(client, key)
-    found = open_ones.get(key)
-    if found is None:
+    open_conflicts = {entry["key"]: entry for entry in client.get("/v1/conflicts")["conflicts"]}
+    key = key if key in open_conflicts else _lun_key(client, key)
+    conflict = open_conflicts.get(key)
+    if conflict is None:
         raise PathmeshError(f"{key} has no conflict", code="no-conflict", hint="see `pathmesh conflicts`")
-    siblings = found["siblings"]
+    siblings = conflict["siblings"]
     body: dict[str, Any] = {"dots": [sibling["dot"] for sibling in siblings]}
     if take is not None:
         body["take"] = _chosen(siblings, take)
@@ -107,7 +107,7 @@ def resolve(console: Console, key: str, take: str | None, source: str | None, wr
 
 
 def _lun_key(client: AgentClient, key: str) -> str:
-    """The key of the LUN that a text names; the text itself if there is none."""
+    """Return the configuration key of the LUN that `key` names, or `key` itself if there is no such LUN."""
     try:
         return WWID_PREFIX + str(client.get(section_path(WWIDS, key.removeprefix(WWID_PREFIX)))["wwid"])
     except ApiError as error:
@@ -117,26 +117,26 @@ def _lun_key(client: AgentClient, key: str) -> str:
 
 
 def _chosen(siblings: Sequence[Mapping[str, Any]], take: str) -> int:
-    """The 1-based number of the version that `take` names: by number, or by its edit, of which the beginning of the actor is enough."""
+    """Return the 1-based number of the sibling that `take` selects, by number or by edit. A prefix of the edit's actor is enough."""
     take = bare(take)
     if take.isascii() and take.isdigit() and 1 <= int(take) <= len(siblings):
         return int(take)
     actor, colon, counter = take.lower().partition(":")
     dots = [str(sibling["dot"]).partition(":") for sibling in siblings]
-    named = [
+    matches = [
         n for n, (a, _, c) in enumerate(dots, start=1) if actor and a.startswith(actor) and (c == counter if colon else len(actor) >= 8)
     ]
-    if len(named) > 1:
-        among = " and ".join(str(siblings[n - 1]["dot"]) for n in named)
-        raise Misuse(f"{take!r} names more than one version: {among}")
-    if not named:
-        known = ", ".join(edit_text(sibling["dot"]) for sibling in siblings)
-        raise Misuse(f"no version {take!r}: there are 1 to {len(siblings)}, which are {known}")
-    return named[0]
+    if len(matches) > 1:
+        candidates = " and ".join(str(siblings[n - 1]["dot"]) for n in matches)
+        raise Misuse(f"{take!r} names more than one version: {candidates}")
+    if not matches:
+        available = ", ".join(edit_text(sibling["dot"]) for sibling in siblings)
+        raise Misuse(f"no version {take!r}: there are 1 to {len(siblings)}, which are {available}")
+    return matches[0]
 
 
 def _value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict[str, str] | None:
-    """The options that a file gives for the section `key`; None removes it. Only /dev/null says that there are none."""
+    """Read the options for the section `key` from a file. None removes the section. An empty input is accepted only from /dev/null."""
     from apply.syntax import lexer
     from store import section_config
 
@@ -150,13 +150,13 @@ def _value(key: str, siblings: Sequence[Mapping[str, Any]], source: str) -> dict
     if not first and not names_nothing(source):
         hint = f"an entry without options is its header alone, `{_header(key, siblings)}`; `null` removes it"
         raise PathmeshError(f"{source_name(source)}: there is no value in it", code="no-section", hint=hint)
-    headed = _HEADER.fullmatch(first) and (key.startswith(STORAGE_PREFIX) or first.startswith(("wwid:", "defaults:")))
-    added = 0 if headed else 1  # else it is an option, as `alias: x`
+    has_header = _HEADER.fullmatch(first) and (key.startswith(STORAGE_PREFIX) or first.startswith(("wwid:", "defaults:")))
+    added = 0 if has_header else 1  # without a header, a first line such as `alias: x` is an option
     if added:
         first = _header(key, siblings)
         lines.insert(0, first)
     begin = lines.index(first)
-    body = [f"\t{line or '#'}" for line in lines[begin + 1 :]]  # so that each keeps its line
+    body = [f"\t{line or '#'}" for line in lines[begin + 1 :]]  # preserves the line numbers
     parsed = section_config.parse("\n".join(["#"] * begin + [first, *body]) + "\n")
     issues = [issue._replace(line=issue.line - added) for issue in parsed.issues]
     document = section_config.to_document(replace(parsed, issues=tuple(issues)))
@@ -184,13 +184,13 @@ def _json_value(text: str) -> dict[str, str] | None:
         raise Misuse(f"the value is not valid JSON: {error}") from None
     if value is not None and not all(isinstance(item, str | int) for item in value.values()):
         raise Misuse("the value must map options to strings")
-    words = {True: "yes", False: "no"}
-    return None if value is None else {option_name(name): words[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
+    bool_names = {True: "yes", False: "no"}
+    return None if value is None else {option_name(name): bool_names[v] if isinstance(v, bool) else str(v) for name, v in value.items()}
 
 
 def _lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
     key = printable(str(conflict["key"]))
-    lines, why = [console.paint(key, "bold")], ""
+    lines, explanation = [console.paint(key, "bold")], ""
     for number, sibling in enumerate(conflict["siblings"], start=1):
         applied = console.paint("  applied", "healthy") if sibling.get("winner") else ""
         reason = f': "{one_line(str(sibling["reason"]))}"' if sibling.get("reason") else ""
@@ -198,8 +198,8 @@ def _lines(console: Console, conflict: Mapping[str, Any]) -> list[str]:
         lines.append(f"  {number}  {edit_text(sibling['dot'])}  by {author}, {sibling.get('wall') or '?'}{reason}{applied}")
         lines.extend(f"       {line}" for line in _value_lines(sibling.get("value")))
         if sibling.get("winner") and conflict.get("why_applied"):
-            why = f"  {number} is applied meanwhile: {one_line(str(conflict['why_applied']))}"
-    lines += [why] if why else []
+            explanation = f"  {number} is applied meanwhile: {one_line(str(conflict['why_applied']))}"
+    lines += [explanation] if explanation else []
     lines.append(f"  settle it: pathmesh resolve {key} --take N")
     return lines
 

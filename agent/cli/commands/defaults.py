@@ -1,4 +1,4 @@
-"""`pathmesh defaults`: the defaults entry."""
+"""The `pathmesh defaults` commands, which show and change the options that apply to every LUN."""
 
 import click
 
@@ -46,8 +46,8 @@ def unset_options(console: Console, options: tuple[str, ...], write: Write) -> N
     _change(console, write, {}, [option_name(name) for name in options])
 
 
-def _change(console: Console, write: Write, wanted: dict[str, str], unwanted: list[str]) -> None:
+def _change(console: Console, write: Write, wanted: dict[str, str], to_delete: list[str]) -> None:
     client = console.client()
-    body = write.body(set=wanted, delete=unwanted)
+    body = write.body(set=wanted, delete=to_delete)
     response = client.request("PATCH", DEFAULTS, query=write.flags, body=body, if_match=digest_for(client, write))
     report(console, response.json())

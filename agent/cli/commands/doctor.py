@@ -1,4 +1,4 @@
-"""`pathmesh doctor`: what is wrong here, and what to do about it."""
+"""The `pathmesh doctor` command, which lists this node's problems and how to fix them."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -21,8 +21,8 @@ def doctor(console: Console) -> None:
     try:
         body = console.get("/v1/doctor")
         findings: list[Mapping[str, Any]] = body["findings"]
-    except AgentUnreachable as fault:
-        findings = _without_agent(console, fault)
+    except AgentUnreachable as error:
+        findings = _without_agent(console, error)
         body = {"node": None, "findings": findings}
     if console.output == "json":
         console.json(body)
@@ -52,5 +52,5 @@ def _without_agent(console: Console, fault: AgentUnreachable) -> list[Mapping[st
     from store.codes.cluster import AGENT_UNREACHABLE
     from store.codes.finding import finding
 
-    down = finding(AGENT_UNREACHABLE, f"{fault.message}: only this node's files were checked", fault.hint)
-    return [found.json() for found in (down, *examine(Path(console.config) if console.config else None))]
+    unreachable = finding(AGENT_UNREACHABLE, f"{fault.message}: only this node's files were checked", fault.hint)
+    return [problem.json() for problem in (unreachable, *examine(Path(console.config) if console.config else None))]

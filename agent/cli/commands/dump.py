@@ -1,4 +1,4 @@
-"""`pathmesh dump`: everything at once."""
+"""The `pathmesh dump` command, which prints the agent's whole state as one JSON document."""
 
 import click
 
@@ -35,6 +35,7 @@ def dump(console: Console, sections: tuple[str, ...]) -> None:
 
 
 def _ask(console: Console, sections: str) -> Response:
+    """Request these sections. An older agent rejects the `sections` parameter and is asked for its default dump instead."""
     client = console.client(TIMEOUT_SECONDS)
     try:
         return client.request("GET", "/v1/dump", query={"sections": sections})

@@ -1,4 +1,4 @@
-"""`pathmesh events`: what happened, as this node's agent saw it, once or as it happens."""
+"""The `pathmesh events` command, which prints or follows this node's event log."""
 
 import json
 import sys
@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from agent.cli.base import Command, WholeNumber
+from agent.cli.base import Command, IntParamType
 from agent.cli.console import Console
 from agent.cli.errors import AgentUnreachable, ApiError
 from agent.cli.output import one_line, printable, tsv
@@ -16,7 +16,7 @@ from agent.cli.output import one_line, printable, tsv
 EVENTS = "/v1/events"
 STREAM = "text/event-stream"
 SILENCE_SECONDS = 45.0
-"""Three heartbeats: a stream that is silent for longer is dead."""
+"""A stream that is silent for longer than this (three heartbeats) is considered dead."""
 FIRST_WAIT_SECONDS, LONGEST_WAIT_SECONDS = 0.5, 5.0
 
 _HEADER = ("cursor", "at", "kind", "node", "message")
@@ -36,8 +36,8 @@ _ROLES = {
 }
 
 
-class Cursor(WholeNumber):
-    """The number of an event."""
+class Cursor(IntParamType):
+    """The parameter type for an event's sequence number."""
 
     name = "cursor"
 
@@ -51,7 +51,7 @@ class Cursor(WholeNumber):
 
 
 class Sent(NamedTuple):
-    """One message of a stream: its cursor (empty if it has none), its kind, its data."""
+    """One server-sent event: its cursor (empty if it has none), its kind and its data."""
 
     id: str
     kind: str
@@ -94,23 +94,23 @@ def events(console: Console, follow: bool, since: int | None, limit: int) -> Non
 
 
 def _follow(console: Console, since: int | None) -> None:
-    """Show events as they come. The first connection must succeed; a later one is tried for again and again, from the last cursor."""
+    """Print events as they arrive. The first connection must succeed. Later ones are retried with backoff, from the last cursor."""
     client = console.client()
     position = str(client.get(EVENTS, {"limit": "1"})["newest"] if since is None else since)
-    begun, wait = False, FIRST_WAIT_SECONDS
+    connected_once, wait = False, FIRST_WAIT_SECONDS
     if console.output == "tsv":
         console.lines(tsv(_HEADER, []))
     try:
         while True:
             try:
-                for sent in messages(client.stream(EVENTS, accept=STREAM, since=position, silence=SILENCE_SECONDS)):
-                    if not sent.kind:
-                        begun, wait = True, FIRST_WAIT_SECONDS
+                for message in messages(client.stream(EVENTS, accept=STREAM, since=position, silence=SILENCE_SECONDS)):
+                    if not message.kind:
+                        connected_once, wait = True, FIRST_WAIT_SECONDS
                         continue
-                    _show(console, sent)
-                    position = sent.id or position
+                    _show(console, message)
+                    position = message.id or position
             except (AgentUnreachable, ApiError) as error:
-                if not begun or (isinstance(error, ApiError) and error.status < 500):
+                if not connected_once or (isinstance(error, ApiError) and error.status < 500):
                     raise
                 console.say(f"{one_line(error.message)}; trying again")
             sys.stdout.flush()
@@ -121,9 +121,9 @@ def _follow(console: Console, since: int | None) -> None:
 
 
 def messages(lines: Iterable[bytes]) -> Iterator[Sent]:
-    """The messages of a stream of server-sent events; an empty one for every line that says only that the stream is alive.
+    """Parse a stream of server-sent events. An empty event is yielded for every keep-alive line.
 
-    See the HTML Living Standard, 9.2.6. Other fields than `id`, `event` and `data` are left out.
+    See the HTML Living Standard, 9.2.6. Fields other than `id`, `event` and `data` are ignored.
     """
     fields = {"id": "", "event": ""}
     data: list[str] = []
@@ -145,7 +145,7 @@ def _show(console: Console, sent: Sent) -> None:
     try:
         event = json.loads(sent.data)
     except ValueError:
-        return  # nothing that an agent of this version sends
+        return  # an agent of this version never sends invalid JSON
     if sent.kind == "gap":
         since, following = event.get("since"), event.get("next")
         _tell_gap(console, foreign=isinstance(since, int) and isinstance(following, int) and since >= following)
@@ -160,7 +160,7 @@ def _show(console: Console, sent: Sent) -> None:
 
 
 def _tell_gap(console: Console, *, foreign: bool) -> None:
-    """`foreign`: the cursor is beyond the newest one, so it is another log's."""
+    """Warn about a gap in the log. `foreign` means that the cursor is beyond the newest event, so it belongs to another log."""
     if foreign:
         console.say("warning: this log has no such cursor: shown from its beginning")
     else:
@@ -169,9 +169,9 @@ def _tell_gap(console: Console, *, foreign: bool) -> None:
 
 def _line(console: Console, event: Mapping[str, Any]) -> str:
     kind = printable(str(event.get("kind")))
-    shown = console.paint(kind, _ROLES.get(kind, "")) + " " * max(0, _KIND_WIDTH - len(kind))
+    label = console.paint(kind, _ROLES.get(kind, "")) + " " * max(0, _KIND_WIDTH - len(kind))
     cursor = printable(str(event.get("cursor"))).rjust(_CURSOR_WIDTH)
-    return f"{cursor}  {event.get('at')}  {shown}  {one_line(str(event.get('message')))}"
+    return f"{cursor}  {event.get('at')}  {label}  {one_line(str(event.get('message')))}"
 
 
 def _record(event: Mapping[str, Any]) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""`pathmesh config history`, `revert` and `rollout`: who changed what and why, its undoing, and how far it has come."""
+"""The `pathmesh config history`, `revert` and `rollout` commands, which list edits, undo them and track their progress."""
 
 import difflib
 import sys
@@ -19,12 +19,12 @@ from store.booleans import who
 HISTORY = "/v1/history"
 ROLLOUT = "/v1/rollout"
 LINES_SHOWN = 8
-"""Lines of one edit's changes that are shown without --verbose."""
+"""How many lines of one edit's changes are shown without --verbose."""
 WAIT_SECONDS = 60.0
 LOOK_SECONDS = 0.5
 
 _OF_MEMBERS = ("state", "role", "endpoint")
-"""What is shown of a member without --verbose."""
+"""The fields of a member that are shown without --verbose."""
 _STATE_ROLES = {"conflict": "warning", "superseded": "dim", "void": "dim", "partial": "dim", "applied": "healthy"}
 _ROLLOUT_ROLES = {
     "applied": "healthy",
@@ -121,23 +121,23 @@ def rollout(console: Console, edit: str | None, wait: float | None, watch: bool)
         body = _wait(console, body, f"{ROLLOUT}/{quoted(str(body['edit']))}", wait or WAIT_SECONDS, watch=watch)
     _show_rollout(console, body)
     if not body["done"]:
-        left = sum(count for state, count in body["counts"].items() if state not in ("applied", "not-applicable"))
-        console.say(f"{left} of {len(body['nodes'])} nodes have not {'applied' if body['hosts'] else 'committed'} it")
+        remaining = sum(count for state, count in body["counts"].items() if state not in ("applied", "not-applicable"))
+        console.say(f"{remaining} of {len(body['nodes'])} nodes have not {'applied' if body['hosts'] else 'committed'} it")
         exits(FAILED)
 
 
 def _fetch(console: Console, key: str | None, limit: int) -> dict[str, Any]:
-    """So many edits, page by page: an answer may hold fewer than are asked for."""
+    """Fetch up to `limit` edits, page by page. A page may contain fewer edits than requested."""
     client = console.client()
-    found: list[Any] = []
+    edits: list[Any] = []
     cursor: str | None = None
     while True:
-        query = {"key": key, "limit": str(min(1_000, limit - len(found))), "cursor": cursor}
+        query = {"key": key, "limit": str(min(1_000, limit - len(edits))), "cursor": cursor}
         page: dict[str, Any] = client.get(HISTORY, query)
-        found += page["edits"]
+        edits += page["edits"]
         cursor = page["next"]
-        if not cursor or not page["edits"] or len(found) >= limit:
-            return {**page, "edits": found}
+        if not cursor or not page["edits"] or len(edits) >= limit:
+            return {**page, "edits": edits}
 
 
 # -- history ----------------------------------------------------------------------------------------------------------
@@ -164,7 +164,10 @@ def _lines(console: Console, entry: Mapping[str, Any]) -> list[str]:
 
 
 def _change_lines(change: Mapping[str, Any], *, verbose: bool) -> Iterator[str]:
-    """One change: a line if it is short, else a line for each option; of texts the lines that differ. Of a member its keys are left out."""
+    """Yield the lines for one change: its short options on one line, then a diff for each multi-line option.
+
+    A member's keys are omitted unless `verbose` is set.
+    """
     key, action = printable(str(change["key"])), str(change["action"])
     unknown = "" if change.get("before_known") else " (what was before is not known)"
     options = change.get("options") or []
@@ -203,10 +206,10 @@ def _records(entry: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
 
 
 def _wait(console: Console, body: dict[str, Any], path: str, seconds: float, *, watch: bool) -> dict[str, Any]:
-    """Ask until it is done, failed for good, or the time is up. A failed apply is tried again by its node: it ends the wait even so."""
-    end = time.monotonic() + seconds
-    while not body["done"] and not body["counts"].get("failed") and time.monotonic() < end:
-        time.sleep(min(LOOK_SECONDS, max(0.0, end - time.monotonic())))
+    """Poll until the rollout is done, an apply fails, or the time is up. A failure ends the wait although the node will retry."""
+    deadline = time.monotonic() + seconds
+    while not body["done"] and not body["counts"].get("failed") and time.monotonic() < deadline:
+        time.sleep(min(LOOK_SECONDS, max(0.0, deadline - time.monotonic())))
         before, body = body, console.get(path)
         if watch and body["counts"] != before["counts"]:
             _show_rollout(console, before)
@@ -230,11 +233,11 @@ def _show_rollout(console: Console, body: Mapping[str, Any]) -> None:
 
 def _row(node: Mapping[str, Any]) -> Sequence[Cell]:
     state = str(node["state"])
-    why = ": ".join(one_line(str(node[name])) for name in ("code", "message") if node.get(name))
+    reason = ": ".join(one_line(str(node[name])) for name in ("code", "message") if node.get(name))
     return (
         str(node["node"]),
         Painted(state, _ROLLOUT_ROLES.get(state, "")),
         str(node.get("reporter") or MISSING),
         age_text(node.get("age_seconds")),
-        why or MISSING,
+        reason or MISSING,
     )

@@ -1,4 +1,4 @@
-"""`pathmesh render` and `pathmesh apply`: what this node's multipathd gets, and how far that is."""
+"""The `pathmesh render` and `apply` commands, which show the files for this node's multipathd and the state of applying them."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -13,7 +13,7 @@ from store.codes.host import MAP_AT_RISK
 from store.errors import UsageError
 
 APPLY_TIMEOUT_SECONDS = 120.0
-"""A reconfigure may take a minute with dead paths, and is verified after that."""
+"""With dead paths, a reconfigure may take a minute, and its result must then be verified."""
 
 
 @click.command(cls=Command)
@@ -55,18 +55,18 @@ def render(console: Console, node: str | None, diff: bool) -> None:
 
 
 def _beyond_files(body: Mapping[str, Any]) -> Iterator[str]:
-    """What an apply would do to this host beside its files."""
+    """Yield the changes that an apply would make to this host apart from its files."""
     allow, maps = body.get("allow_list") or {}, body.get("maps") or {}
     yield from (f"allow-list: + {wwid}" for wwid in allow.get("append") or ())
     yield from (f"allow-list: - {wwid}" for wwid in allow.get("disable") or ())
-    yield from (f"allow-list: {each.get('message')}" for each in allow.get("deferred") or ())
+    yield from (f"allow-list: {entry.get('message')}" for entry in allow.get("deferred") or ())
     renamed = maps.get("renamed") or {}
-    yield from (f"map {wwid}: renamed from {each.get('from')} to {each.get('to')}" for wwid, each in sorted(renamed.items()))
+    yield from (f"map {wwid}: renamed from {entry.get('from')} to {entry.get('to')}" for wwid, entry in sorted(renamed.items()))
     yield from (f"map {wwid}: made" for wwid in maps.get("made") or ())
     yield from (f"map {wwid}: goes once it is unused" for wwid in maps.get("released") or ())
     if maps.get("known") is False:
         yield "maps: multipathd does not answer, so what becomes of them is not known"
-    yield from (f"refused ({each.get('code')}): {each.get('message')}" for each in body.get("refused") or ())
+    yield from (f"refused ({entry.get('code')}): {entry.get('message')}" for entry in body.get("refused") or ())
 
 
 @click.command(cls=Command)
@@ -101,7 +101,7 @@ def apply(console: Console, now: bool, force: bool) -> None:
 
 def _warn_of_damage(console: Console, state: Mapping[str, Any]) -> bool:
     """Print a warning for each map that the apply is waiting for, and return whether there is one."""
-    risks = [fault for fault in _faults(state) if fault.get("code") == MAP_AT_RISK]
+    risks = [problem for problem in _faults(state) if problem.get("code") == MAP_AT_RISK]
     for risk in risks:
         console.problem({"severity": "warning", "message": f"{risk.get('message')} Applying anyway because of --force."})
     return bool(risks)

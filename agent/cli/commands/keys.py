@@ -1,4 +1,4 @@
-"""`pathmesh key`: this node's keys, and new ones."""
+"""The `pathmesh key` commands, which show and rotate this node's keys."""
 
 from collections.abc import Mapping
 from typing import Any

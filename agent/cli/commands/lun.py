@@ -1,4 +1,4 @@
-"""`pathmesh lun`: the allow-list, the options of each LUN, and what the nodes see of it."""
+"""The `pathmesh lun` commands, which manage the allow-list and each LUN's options, and show the LUNs that nodes see."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -79,27 +79,27 @@ def list_luns(console: Console, state: str | None, node: str | None, watch: bool
 
 
 def _subsystems(selection: Selection, status: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the member that lists the selected NVMe subsystems. It is absent in a cluster that has none."""
+    """Return the JSON field that lists the selected NVMe subsystems. It is absent in a cluster that has none."""
     return {"subsystems": selection.of_subsystems(status)} if status.get("subsystems") else {}
 
 
 def _selected(console: Console, selection: Selection) -> dict[str, Any]:
-    """The allow-list with the LUNs that are selected, each with what the list shows of its health."""
+    """Fetch the allow-list, keep the selected LUNs, and add the health fields that the list shows."""
     body, status = console.get(WWIDS), console.get("/v1/status")
     selection.check(status["nodes"])
-    seen = {entry["wwid"]: entry for entry in status["luns"]}
+    health_by_wwid = {entry["wwid"]: entry for entry in status["luns"]}
     luns, ranks = [], {}
     for section in body["wwids"]:
-        health = seen.get(section["wwid"], {"state": "unknown", "nodes": {}})
+        health = health_by_wwid.get(section["wwid"], {"state": "unknown", "nodes": {}})
         state = health["state"] if selection.node is None else health["nodes"].get(selection.node, {}).get("state", "absent")
         if _disabled(section["options"]):
             health["state"] = state = "disabled"
         if selection.has_lun(health):
             facts = {name: health.get(name) for name in ("size_bytes", "vendor", "product", "expected_nodes")}
             if console.output == "table":
-                here = selection.on_node(health)
-                ranks[section["wwid"]] = lun_rank(here | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
-                facts["last_path"] = last_path_nodes(here)
+                filtered = selection.on_node(health)
+                ranks[section["wwid"]] = lun_rank(filtered | {"state": state if state in LUN_SEVERITY or state == "missing" else "unused"})
+                facts["last_path"] = last_path_nodes(filtered)
             luns.append({**section, "state": state, **facts})
     if ranks:
         luns.sort(key=lambda entry: ranks[entry["wwid"]])
@@ -139,20 +139,20 @@ def show(console: Console, wwid: str) -> None:
 
     To show a native NVMe subsystem with its controllers and namespaces, give its NQN or the WWID of one of its namespaces.
     """
-    health, unseen = _found(console, f"{LUNS}/{quoted(wwid)}")
+    health, health_error = _found(console, f"{LUNS}/{quoted(wwid)}")
     if health is not None and "nqn" in health:
         show_subsystem(console, health)
         return
     if health is not None and "wwid" not in health:
-        health = None  # `scan` is the address of something else, and may be an alias all the same
+        health = None  # `/v1/luns/scan` is a different endpoint, but `scan` may still be an alias
     wwid = health["wwid"] if health is not None else wwid
-    section, unlisted = _found(console, section_path(WWIDS, wwid))
+    section, section_error = _found(console, section_path(WWIDS, wwid))
     if section is not None and section.get("wwid", wwid) != wwid:
         wwid = section["wwid"]
         health, _ = _found(console, f"{LUNS}/{quoted(wwid)}")
-    refusal = unseen or unlisted
-    if health is None and section is None and refusal is not None:
-        raise refusal
+    error = health_error or section_error
+    if health is None and section is None and error is not None:
+        raise error
     show_lun(console, wwid, section, health)
 
 
@@ -173,13 +173,13 @@ def add(console: Console, wwid: str, options: tuple[str, ...], alias: str | None
       pathmesh lun add 3624a9370e92ace0b12e941bf000cb4d5 --alias vmpool-a
       pathmesh lun add 3624a9370e92ace0b12e941bf000cb4d5 no-path-retry=18 expected-paths=8 --reason "ticket 4711"
     """
-    wanted = assignments(more + options)
+    values = assignments(more + options)
     if alias is not None:
-        if "alias" in wanted:
+        if "alias" in values:
             raise Misuse("the alias is given twice")
-        wanted["alias"] = alias
+        values["alias"] = alias
     client = console.client()
-    body = write.body(wwid=wwid, options=wanted)
+    body = write.body(wwid=wwid, options=values)
     digest = digest_for(client, write)
     with hint_if_exists("pathmesh lun set"):
         response = client.request("POST", WWIDS, query=write.flags, body=body, if_match=digest)
@@ -218,8 +218,8 @@ def unset_options(console: Console, wwid: str, options: tuple[str, ...], write: 
 def remove(console: Console, wwids: tuple[str, ...], write: Write) -> None:
     """Take LUNs, named by WWID or alias, off the allow-list, all of them or none. A map that is in use stays until it is free."""
     client = console.client()
-    chosen, digest = _resolved(client, write, wwids)
-    body = write.body(changes=[{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(chosen)])
+    resolved, digest = _resolved(client, write, wwids)
+    body = write.body(changes=[{"key": f"wwid/{wwid}", "remove": True} for wwid in dict.fromkeys(resolved)])
 
     def send(write: Write) -> dict[str, Any]:
         answer: dict[str, Any] = client.request("POST", EDITS, query=write.flags, body=body, if_match=digest).json()
@@ -242,7 +242,7 @@ def scan(console: Console) -> None:
     rows: list[list[Cell]] = []
     for entry in body["luns"]:
         nodes = entry.get("nodes") or {}
-        paths = [f"{name}:{(seen or {}).get('paths', '?')}" for name, seen in sorted(nodes.items())]
+        paths = [f"{name}:{(report or {}).get('paths', '?')}" for name, report in sorted(nodes.items())]
         rows.append(
             [
                 str(entry["wwid"]),
@@ -328,10 +328,10 @@ def accept_adapter(console: Console, write: Write) -> None:
     check_digest(client, write)
     answer = client.request("POST", ADAPTERS, query={"dry_run": "true"}, body=write.body()).json()
     if console.output != "json":
-        rows = [[each["wwid"], text_of(each["alias"]), text_of(each["given_up"]), text_of(each["new"])] for each in answer["accepted"]]
+        rows = [[entry["wwid"], text_of(entry["alias"]), text_of(entry["given_up"]), text_of(entry["new"])] for entry in answer["accepted"]]
         console.table(("WWID", "ALIAS", "NO LONGER EXPECTED", "IN THEIR PLACE"), rows)
-        for each in answer["left_out"]:
-            console.problem({"severity": "warning", "message": f"{each['alias'] or each['wwid']} is left out: {each['message']}"})
+        for entry in answer["left_out"]:
+            console.problem({"severity": "warning", "message": f"{entry['alias'] or entry['wwid']} is left out: {entry['message']}"})
     if not answer["accepted"]:
         console.say("nothing to change" + ("" if answer["left_out"] else f": {answer['node']} has the ports of all its expected paths"))
     elif write.dry_run:
@@ -350,7 +350,7 @@ lun.add_command(confirm_disk)
 
 
 def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError | None]:
-    """The body of a GET, or the refusal when there is no such thing."""
+    """Send a GET request. Return the body and None, or None and the error if the status is 404."""
     try:
         return console.get(path), None
     except ApiError as error:
@@ -361,24 +361,24 @@ def _found(console: Console, path: str) -> tuple[dict[str, Any] | None, ApiError
 
 def _change(console: Console, wwid: str, write: Write, body: Mapping[str, Any]) -> None:
     client = console.client()
-    (chosen,), digest = _resolved(client, write, [wwid])
-    response = client.request("PATCH", section_path(WWIDS, chosen), query=write.flags, body=body, if_match=digest)
+    (resolved,), digest = _resolved(client, write, [wwid])
+    response = client.request("PATCH", section_path(WWIDS, resolved), query=write.flags, body=body, if_match=digest)
     report(console, response.json())
 
 
 def _resolved(client: AgentClient, write: Write, words: Sequence[str]) -> tuple[list[str], str]:
-    """The WWIDs that WWIDs or aliases name, and the digest to write with: the one given, else that of the state they were found in.
+    """Resolve aliases to WWIDs. Return the WWIDs and the digest for the write: the given one, or else that of the state just read.
 
-    Any other word stays: the agent knows which LUN it names, or what is wrong with it. Raises PathmeshError for an alias of several LUNs.
+    Any other name is passed through for the agent to resolve or reject. Raises `PathmeshError` if several LUNs have the alias.
     """
     body = client.get(WWIDS)
-    known = {entry["wwid"] for entry in body["wwids"]}
+    allow_listed = {entry["wwid"] for entry in body["wwids"]}
     wwids = []
-    for word in words:
-        named = [word] if word in known else [e["wwid"] for e in body["wwids"] if e["options"].get("alias") == word]
-        if len(named) > 1:
-            raise PathmeshError(f"{word} is the alias of {' and '.join(named)}", code="ambiguous-alias", hint="name the LUN by its WWID")
-        wwids.append(named[0] if named else word)
+    for name in words:
+        matches = [name] if name in allow_listed else [e["wwid"] for e in body["wwids"] if e["options"].get("alias") == name]
+        if len(matches) > 1:
+            raise PathmeshError(f"{name} is the alias of {' and '.join(matches)}", code="ambiguous-alias", hint="name the LUN by its WWID")
+        wwids.append(matches[0] if matches else name)
     return wwids, guarding(write, lambda: str(body["digest"]))
 
 

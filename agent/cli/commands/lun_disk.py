@@ -1,4 +1,4 @@
-"""`pathmesh lun confirm-disk` and `pathmesh lun accept-size`: the commands that end a "data at risk" error."""
+"""The `pathmesh lun confirm-disk` and `accept-size` commands, which clear a "data at risk" error."""
 
 from collections.abc import Callable
 from typing import Any
@@ -69,9 +69,9 @@ def accept_size(console: Console, wwid: str, write: Write) -> None:
 
 
 def _preview_and_write(console: Console, route: str, write: Write, show: Callable[[Answer], None], question: str, guard: str) -> Answer:
-    """Show a dry run, ask, and write. Return the answer, or an empty one after a dry run.
+    """Show a dry run, ask for confirmation, and write. Return the response, or an empty one after a dry run.
 
-    The dry run's member `guard` is sent back with the write, so that the agent accepts only what was shown.
+    The field `guard` of the dry run's response is sent back with the write, so that the agent accepts only what was shown.
     """
     client, path = console.client(), f"/v1/luns/{route}"
     check_digest(client, write)

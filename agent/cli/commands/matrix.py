@@ -1,4 +1,4 @@
-"""`pathmesh matrix`: every resource by every node, once or watched in place."""
+"""The `pathmesh matrix` command, which shows every resource on every node, once or continuously."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -16,7 +16,7 @@ from agent.cli.writes import WWIDS
 
 
 class _Seen(NamedTuple):
-    """The API's answer, its rows with the nodes that are asked for, and the aliases by WWID."""
+    """The API's response, its rows reduced to the selected nodes, and the aliases by WWID."""
 
     document: dict[str, Any]
     rows: list[dict[str, Any]]
@@ -50,14 +50,14 @@ def matrix(
       pathmesh matrix --watch
     """
     query = {"kind": kind, "state": state, "node": node, "resource": resource}
-    look = partial(_look, console, query)
+    poll = partial(_look, console, query)
     if watch:
-        keep_showing(console, interval, look, partial(_show, console), lambda seen, room: screen(console, seen.rows, seen.aliases, room))
+        keep_showing(console, interval, poll, partial(_show, console), lambda data, room: screen(console, data.rows, data.aliases, room))
         return
-    seen = look()
-    if resource is not None and not seen.rows and console.output == "table" and (kind, state, node) == (None, None, None):
-        console.get(f"/v1/luns/{quoted(resource)}")  # refused, with what was probably meant
-    _show(console, seen)
+    data = poll()
+    if resource is not None and not data.rows and console.output == "table" and (kind, state, node) == (None, None, None):
+        console.get(f"/v1/luns/{quoted(resource)}")  # fails with an error that suggests similar names
+    _show(console, data)
 
 
 def _look(console: Console, query: Mapping[str, str | None]) -> _Seen:
@@ -68,7 +68,7 @@ def _look(console: Console, query: Mapping[str, str | None]) -> _Seen:
 
 
 def fetch(console: Console, query: Mapping[str, str | None]) -> dict[str, Any]:
-    """The whole matrix: the pages that the API gives, joined."""
+    """Fetch all pages of the matrix and join them."""
     client = console.client()
     document: dict[str, Any] = client.get("/v1/matrix", query)
     resources = list(document.get("resources") or ())

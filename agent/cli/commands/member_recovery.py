@@ -1,4 +1,4 @@
-"""The verbs of `pathmesh member` and `cluster` for bad days: evicting, what fell, a lost admin, members that moved or split off."""
+"""The `pathmesh member` and `cluster` commands for emergencies: eviction, revoked edits, a lost admin, moved members, split brain."""
 
 import contextlib
 import time
@@ -33,19 +33,19 @@ RENEW_SECONDS = 60
 
 
 def tell_falls(console: Console, answer: Mapping[str, Any]) -> None:
-    """What an eviction fells, and what it leaves."""
-    falls, stays = answer.get("falls") or {}, answer.get("stays") or {}
-    for edit in falls.get("edits") or ():
+    """Print what an eviction revokes and what it leaves in effect."""
+    revoked, retained = answer.get("falls") or {}, answer.get("stays") or {}
+    for edit in revoked.get("edits") or ():
         console.say(f"falls: edit {edit_text(edit['edit'])} of {edit['author']}: {listed(edit['keys'], 5)}")
-    for what, words in (("luns", "LUNs"), ("members", "members")):
-        if falls.get(what):
-            console.say(f"falls: what it wrote there of the {words} {listed(falls[what], 20)}")
-    if not falls.get("edits"):
+    for field, label in (("luns", "LUNs"), ("members", "members")):
+        if revoked.get(field):
+            console.say(f"falls: what it wrote there of the {label} {listed(revoked[field], 20)}")
+    if not revoked.get("edits"):
         console.say("falls: no edit, LUN or member that is known here")
-    if stays.get("sections"):
-        console.say(f"stays: what it wrote of {listed(stays['sections'], 10)}; see `pathmesh config history`")
-    if stays.get("members"):
-        console.say(f"stays: the members that it let in: {listed(stays['members'], 20)}")
+    if retained.get("sections"):
+        console.say(f"stays: what it wrote of {listed(retained['sections'], 10)}; see `pathmesh config history`")
+    if retained.get("members"):
+        console.say(f"stays: the members that it let in: {listed(retained['members'], 20)}")
     for warning in answer.get("warnings") or ():
         console.problem({"severity": "warning", "message": warning})
 
@@ -96,13 +96,13 @@ def fallen(console: Console, confirm: bool, write: Write) -> None:
         console.table(("EDIT", "SIGNED BY", "KEYS", "REASON"), rows, empty="nothing fell")
         if body["more_edits"]:
             console.say(f"and {body['more_edits']} more edits")
-        for held in body["held"]:
-            then = (
+        for pending in body["held"]:
+            outcome = (
                 "is removed"
-                if held["then"] is None
-                else "has " + (", ".join(f"{k}={v[:60]}" for k, v in held["then"].items()) or "no options")
+                if pending["then"] is None
+                else "has " + (", ".join(f"{k}={v[:60]}" for k, v in pending["then"].items()) or "no options")
             )
-            console.say(f"once confirmed, {held['key']} {then}")
+            console.say(f"once confirmed, {pending['key']} {outcome}")
     if confirm:
         content = write.body(digest=guarding(write, lambda: str(body["digest"])))
         body |= console.client().request("POST", FALLEN, query=write.flags, body=content).json()
@@ -153,15 +153,15 @@ def promote(console: Console, source: str, write: Write) -> None:
 
 
 def say_backups_obsolete(console: Console, name: str) -> None:
-    """Tell the admin to make a new backup after this node's keys have changed."""
+    """Advise the admin to make a new backup after this node's keys have changed."""
     command = f"pathmesh backup ~/{name}-$(date +%F-%H%M%S).backup"
     console.say(f"Older backups of {name} are obsolete, because they contain the replaced keys. Run `{command}` on {name}.")
 
 
 def with_new_keys(console: Console) -> dict[str, Any]:
-    """This node's keys, once its agent goes on with the new ones."""
-    end = time.monotonic() + (console.timeout or RENEW_SECONDS)
-    while time.monotonic() < end:
+    """Wait until the agent has switched to its new keys, and return their status."""
+    deadline = time.monotonic() + (console.timeout or RENEW_SECONDS)
+    while time.monotonic() < deadline:
         with contextlib.suppress(PathmeshError):
             keys: dict[str, Any] = console.get("/v1/keys")
             if keys["state"] != "changing":
@@ -182,12 +182,12 @@ def find(console: Console, name: str, address: str) -> None:
       pathmesh member find n1 10.1.0.11:7946
     """
     endpoint, seconds = address if "://" in address else f"tcp://{address}", console.timeout or FIND_SECONDS
-    end = time.monotonic() + seconds
+    deadline = time.monotonic() + seconds
     console.say(f"looking for {name} at {endpoint}")
     while not (answer := console.client().request("PUT", f"/v1/members/{quoted(name)}/address", body={"endpoint": endpoint}).json())[
         "connected"
     ]:
-        if time.monotonic() > end:
+        if time.monotonic() > deadline:
             hint = (
                 f"Check that the agent of {name} listens there and can reach this node. If {name} changed its keys while this node was "
                 f"away, run this command on {name} instead, with this node's name and address. `pathmesh doctor` on {name} may show more."
@@ -220,11 +220,11 @@ def split(console: Console, source: str | None) -> None:
         )
     if source is not None:
         with naming(source):
-            theirs = to_document(parse(read_document(source, own_words)))
-        if not theirs and not names_nothing(source):
+            other_side = to_document(parse(read_document(source, own_words)))
+        if not other_side and not names_nothing(source):
             raise PathmeshError("the other side's export has no entry", code="no-section", hint="if it is empty, name /dev/null")
-        both = theirs | to_document(parse(body["text"]))
-        body["text"] = for_people(write_text({key: value for key, value in both.items() if key not in body["removed"]}))
+        merged = other_side | to_document(parse(body["text"]))
+        body["text"] = for_people(write_text({key: value for key, value in merged.items() if key not in body["removed"]}))
     if console.output == "json":
         console.json(body)
         return
@@ -278,11 +278,11 @@ def anew(console: Console, as_it_is: bool, dry_run: bool) -> None:
     settings = console.settings()
     if not dry_run and interactive():
         click.confirm("This node leaves its cluster for good. Go on?", abort=True, err=True)
-    begun = asyncio.run(begin_anew(settings, as_it_is=as_it_is, dry_run=dry_run))
+    result = asyncio.run(begin_anew(settings, as_it_is=as_it_is, dry_run=dry_run))
     if console.output == "json":
-        console.json({**begun._asdict(), "dry_run": dry_run})
+        console.json({**result._asdict(), "dry_run": dry_run})
         return
-    what = f"the admin of a new cluster with {begun.sections} entries" + (
-        f", without {listed(begun.left_behind, 10)}" if begun.left_behind else ""
+    outcome = f"the admin of a new cluster with {result.sections} entries" + (
+        f", without {listed(result.left_behind, 10)}" if result.left_behind else ""
     )
-    console.say(f"dry run: {begun.node} would be {what}" if dry_run else f"{begun.node} is {what}; now: systemctl start pathmesh")
+    console.say(f"dry run: {result.node} would be {outcome}" if dry_run else f"{result.node} is {outcome}; now: systemctl start pathmesh")

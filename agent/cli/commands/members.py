@@ -1,4 +1,4 @@
-"""`pathmesh member`, `token`, `leave`, `cluster`: who belongs to the cluster, who may join it, and the way out."""
+"""The `pathmesh member`, `token`, `leave` and `cluster` commands, which manage membership, join tokens and the feature level."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -17,12 +17,12 @@ from store.errors import PathmeshError
 TOKENS = "/v1/members/tokens"
 LEVEL = "/v1/cluster/level"
 LEAVE_SECONDS = 20
-"""How long `leave` waits for another member, without --timeout."""
+"""How long `leave` waits for another member, unless --timeout is given."""
 ANSWER_SECONDS = 10
 PURGE_SECONDS = 120
-"""How much longer than that the answer may take; a host's tools may be slow."""
+"""Extra time for the response to `leave`, without and with --purge. A purge runs host tools, which may be slow."""
 WIDEST = 12
-"""Up to so many nodes the matrix is shown whole."""
+"""The largest cluster for which `member reach` shows the full matrix."""
 
 
 @click.group(cls=Group)
@@ -41,9 +41,9 @@ def list_members(console: Console) -> None:
     rows: list[list[Cell]] = []
     for entry in body["members"]:
         state, liveness = str(entry.get("state", "unknown")), text_of(entry.get("liveness"))
-        away = entry.get("maintenance") or {}
-        by = f" by {who(away['author'], away.get('person'))}" if away.get("author") else ""
-        label = Worded(f"{state} (maintenance{by})", state) if away else state
+        window = entry.get("maintenance") or {}
+        by = f" by {who(window['author'], window.get('person'))}" if window.get("author") else ""
+        label = Worded(f"{state} (maintenance{by})", state) if window else state
         actor, age = str(entry.get("actor") or ""), entry.get("age_seconds")
         rows.append(
             [
@@ -127,16 +127,16 @@ def reach(console: Console) -> None:
         return
     names = [str(entry["node"]) for entry in body["nodes"]]
     if console.output == "tsv":
-        pairs = [(str(entry["node"]), other, str(seen)) for entry in body["nodes"] for other, seen in (entry.get("sees") or {}).items()]
+        pairs = [(str(entry["node"]), other, str(link)) for entry in body["nodes"] for other, link in (entry.get("sees") or {}).items()]
         console.table(("node", "other", "sees"), pairs)
         return
     rows: list[list[Cell]] = []
     for entry in body["nodes"]:
         sees = {name: str((entry.get("sees") or {}).get(name, "unknown")) for name in names}
-        if console.verbose or len(names) <= WIDEST or any(seen not in ("ok", "self") for seen in sees.values()):
-            shown = names if len(names) <= WIDEST else []
-            cells: list[Cell] = [Painted("-" if sees[name] == "self" else sees[name], _SEEN.get(sees[name], "unknown")) for name in shown]
-            rows.append([str(entry["node"]), *cells, *([] if shown else [_exceptions(sees)])])
+        if console.verbose or len(names) <= WIDEST or any(link not in ("ok", "self") for link in sees.values()):
+            columns = names if len(names) <= WIDEST else []
+            cells: list[Cell] = [Painted("-" if sees[name] == "self" else sees[name], _SEEN.get(sees[name], "unknown")) for name in columns]
+            rows.append([str(entry["node"]), *cells, *([] if columns else [_exceptions(sees)])])
     header = ("NODE", *names) if len(names) <= WIDEST else ("NODE", "DOES NOT SEE")
     console.table(header, rows, empty="everybody sees everybody")
     for line in body.get("problems") or ():
@@ -144,7 +144,7 @@ def reach(console: Console) -> None:
 
 
 def _exceptions(sees: dict[str, str]) -> str:
-    return ", ".join(f"{name} ({seen})" for name, seen in sees.items() if seen not in ("ok", "self")) or "-"
+    return ", ".join(f"{name} ({link})" for name, link in sees.items() if link not in ("ok", "self")) or "-"
 
 
 @click.command(cls=Command)
@@ -171,8 +171,8 @@ def leave(console: Console, purge: bool, write: Write) -> None:
         return
     for error in (answer.get("purged") or {}).get("errors") or ():
         console.problem({"severity": "warning", **error})
-    known = answer.get("known_by") or []
-    console.say(f"{answer['left']} has left the cluster{f' (known to {text_of(known[:3])})' if known else ''}; now stop its agent")
+    known_by = answer.get("known_by") or []
+    console.say(f"{answer['left']} has left the cluster{f' (known to {text_of(known_by[:3])})' if known_by else ''}; now stop its agent")
 
 
 @click.group(cls=Group)
@@ -216,7 +216,7 @@ def level(console: Console, wanted: int | None, write: Write) -> None:
 
 
 def _say_changes(console: Console, body: Mapping[str, Any]) -> None:
-    """What a level changes, one line a LUN."""
+    """Print the changes that a feature level causes, one line per LUN."""
     changes = body.get("changes") or {}
     for lun in changes.get("luns") or ():
         console.say(f"{lun.get('alias') or lun['wwid']}: {', '.join(map(_becomes, lun['settings']))}")
@@ -236,11 +236,11 @@ def _becomes(setting: Mapping[str, Any]) -> str:
 def _remove(console: Console, name: str, write: Write) -> None:
     client = console.client()
     check_digest(client, write)
-    if write.dry_run:  # looked up here, so that nothing like a removal is sent
-        found = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
-        if found is None:
+    if write.dry_run:  # look the member up here, so that no removal request is sent at all
+        target = next((entry for entry in client.get("/v1/members")["members"] if entry["name"] == name), None)
+        if target is None:
             raise PathmeshError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
-        console.say(f"dry run: {name} ({found.get('role')}, {found.get('state')}) would be removed, nothing was written")
+        console.say(f"dry run: {name} ({target.get('role')}, {target.get('state')}) would be removed, nothing was written")
         return
     query = {"reason": write.reason}
     with unless_done(console, lambda: {"retired": name, "evicted": False, "dry_run": False}):
@@ -303,7 +303,7 @@ def list_tokens(console: Console) -> None:
 @click.pass_obj
 def revoke(console: Console, token_id: str) -> None:
     """Make a token invalid: the one with this ID, or the token itself."""
-    if "pmj" in token_id:  # no id has these letters; the token's secret stays here
+    if "pmj" in token_id:  # a whole token (no ID contains these letters): send only its ID, not its secret
         from gossip.join.tokens import JoinToken
 
         token_id = JoinToken.parse(token_id).id

@@ -1,4 +1,4 @@
-"""`pathmesh metrics`: this node's metrics, for node_exporter's text files."""
+"""The `pathmesh metrics` command, which prints this node's metrics or writes them for node_exporter's textfile collector."""
 
 from pathlib import Path
 
@@ -30,7 +30,7 @@ def metrics(console: Console, file: str | None) -> None:
         text = console.client().request("GET", "/metrics", accept=TEXT).text()
     except PathmeshError:
         if file is not None:
-            _write(file, _DOWN)  # old values would go on saying that all is well
+            _write(file, _DOWN)  # stale values would keep reporting that all is well
         raise
     if file is not None:
         _write(file, text)
@@ -43,9 +43,9 @@ def metrics(console: Console, file: str | None) -> None:
 def _write(file: str, text: str) -> None:
     try:
         atomic_file.write(Path(file), text.encode(), 0o644)
-    except OSError as fault:
+    except OSError as error:
         hint = "its directory must be there, and this user must be allowed to write in it"
-        raise PathmeshError(f"{file}: cannot be written: {fault.strerror}", code="failed", hint=hint) from None
+        raise PathmeshError(f"{file}: cannot be written: {error.strerror}", code="failed", hint=hint) from None
 
 
 def _samples(console: Console, text: str) -> None:
@@ -53,7 +53,7 @@ def _samples(console: Console, text: str) -> None:
 
     samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples]
     if console.output == "json":
-        console.json({"metrics": [{"name": each.name, "labels": each.labels, "value": each.value} for each in samples]})
+        console.json({"metrics": [{"name": sample.name, "labels": sample.labels, "value": sample.value} for sample in samples]})
     else:
-        rows = [[each.name, ",".join(map("=".join, each.labels.items())), str(each.value)] for each in samples]
+        rows = [[sample.name, ",".join(map("=".join, sample.labels.items())), str(sample.value)] for sample in samples]
         console.table(["name", "labels", "value"], rows)

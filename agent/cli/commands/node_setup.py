@@ -1,4 +1,4 @@
-"""The commands that work on this node's own files: `init`, `join`, `agent`, `settings check`."""
+"""The commands that work on this node's local files: `init`, `join`, `agent` and `settings check`."""
 
 import os
 import sys
@@ -43,11 +43,11 @@ def init(console: Console, name: str | None, cluster: str, address: str | None, 
     from agent.cli.setup.steps import set_up
     from agent.statedir.bootstrap import init as make_cluster
 
-    chosen = name or settings.node.name
+    node_name = name or settings.node.name
 
     def make(settings: "Settings") -> str:
-        make_cluster(settings, chosen, cluster)
-        return f"{chosen} is the first node of cluster {cluster}"
+        make_cluster(settings, node_name, cluster)
+        return f"{node_name} is the first node of cluster {cluster}"
 
     set_up(console, settings, make, token=None, address=address, start=start)
 
@@ -72,25 +72,25 @@ def join(console: Console, token: tuple[str, ...], name: str | None, address: st
     from agent.cli.setup.steps import set_up
     from agent.statedir.bootstrap import join as join_cluster
 
-    chosen = name or settings.node.name
-    text = _read_token() if token == ("-",) else " ".join(token)  # a mail program may have put blanks into it
+    node_name = name or settings.node.name
+    text = _read_token() if token == ("-",) else " ".join(token)  # a mail client may have inserted spaces
 
     def make(settings: "Settings") -> str:
-        reply = join_cluster(settings, text, chosen)
-        return f"{chosen} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}"
+        reply = join_cluster(settings, text, node_name)
+        return f"{node_name} has joined the cluster {reply.cluster_name} as {reply.role}, let in by {reply.sponsor}"
 
     set_up(console, settings, make, token=text, address=address, start=start)
 
 
 def _read_token() -> str:
-    """All of a pipe or a file; of a terminal as many lines as the token has, or up to an empty one."""
+    """Read a token from standard input: all of a pipe or file, or from a terminal until the token is complete or a line is empty."""
     from agent.cli.writes import interactive
     from gossip.join.token_text import READ_CHARS, is_cut_off
     from store.text_decoding import undecided
 
     try:
         if not interactive():
-            return undecided(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 takes twice the room
+            return undecided(sys.stdin.buffer.read(2 * READ_CHARS))  # UTF-16 needs twice the space
         click.echo("token: ", nl=False, err=True)
         text = ""
         while (line := sys.stdin.readline(READ_CHARS - len(text))).strip():
@@ -125,31 +125,31 @@ def check(console: Console) -> None:
     from agent.settings.file import check as check_file
     from agent.settings.file import effective as values_of
 
-    chosen = Path(console.config) if console.config else None
-    found, faults = check_file(chosen)
-    file = str(chosen or DEFAULT_PATH)
-    values = values_of(found)
-    credentials = _credentials(console, found.multipath.chap_file)
+    path = Path(console.config) if console.config else None
+    loaded, errors = check_file(path)
+    file = str(path or DEFAULT_PATH)
+    values = values_of(loaded)
+    credentials = _credentials(console, loaded.multipath.chap_file)
     if console.output == "json":
-        problems = [*(fault._asdict() for fault in faults), *credentials]
-        console.json({"file": file, "problems": problems, "settings": None if faults else values})
-    elif console.output == "tsv" or (console.verbose and not faults):
+        problems = [*(error._asdict() for error in errors), *credentials]
+        console.json({"file": file, "problems": problems, "settings": None if errors else values})
+    elif console.output == "tsv" or (console.verbose and not errors):
         rows = [(f"{table}.{name}", text_of(value)) for table, row in values.items() for name, value in row.items()]
         console.table(("SETTING", "VALUE"), rows)
-    for fault in faults:
-        console.problem({"key": fault.key, "message": f"{fault.message} ({file})", "hint": fault.hint})
+    for error in errors:
+        console.problem({"key": error.key, "message": f"{error.message} ({file})", "hint": error.hint})
     for problem in credentials:
         console.problem(problem)
-    if faults or credentials:
+    if errors or credentials:
         exits(FAILED)
-    console.say(f"{file}: good" if found.source else f"{file}: does not exist, every setting has its default")
+    console.say(f"{file}: good" if loaded.source else f"{file}: does not exist, every setting has its default")
 
 
 def _credentials(console: Console, file: Path) -> list[dict[str, str]]:
-    """What is wrong with the file of CHAP credentials. That only root may read it is right, and told."""
+    """Return the problems of the CHAP credentials file. If this user may not read it, which is normal, say so and skip the check."""
     from apply.volumes.chap_file import read
 
     if os.access(file, os.F_OK) and not os.access(file, os.R_OK):
         console.say(f"{file}: not checked, for this user may not read it")
         return []
-    return [{"key": "multipath.chap_file", "message": f"{fault} ({file})", "hint": ""} for fault in read(file).faults]
+    return [{"key": "multipath.chap_file", "message": f"{error} ({file})", "hint": ""} for error in read(file).faults]

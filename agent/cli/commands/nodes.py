@@ -1,4 +1,4 @@
-"""`pathmesh node`: what is known of the nodes."""
+"""The `pathmesh node` commands, which list the nodes and show their maps."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -42,13 +42,13 @@ def list_nodes(console: Console, state: str | None, node: str | None, watch: boo
     """
     selection = Selection(state, node)
 
-    def look() -> dict[str, Any]:
+    def fetch() -> dict[str, Any]:
         body = console.get("/v1/nodes")
         selection.check(body["nodes"])
         return {**body, "nodes": list(filter(selection.has_node, body["nodes"]))}
 
     header = ("NODE", "STATE", "ROLE", "APPLY", "MULTIPATHD", "TOOLS", "AGE")
-    show_list(console, interval if watch else None, look, header, _list_rows, empty="no such node" if selection.narrows else "no nodes")
+    show_list(console, interval if watch else None, fetch, header, _list_rows, empty="no such node" if selection.narrows else "no nodes")
 
 
 def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
@@ -74,8 +74,8 @@ def _list_rows(body: Mapping[str, Any]) -> list[list[Cell]]:
 @click.pass_obj
 def maps(console: Console, name: str | None) -> None:
     """Show the maps, path groups and paths of a node; default: the node of the agent asked."""
-    chosen = name or str(console.get("/v1/status")["node"])
-    body = console.get(f"/v1/nodes/{quoted(chosen)}/maps")
+    node_name = name or str(console.get("/v1/status")["node"])
+    body = console.get(f"/v1/nodes/{quoted(node_name)}/maps")
     if console.output == "json":
         console.json(body)
     elif console.output == "tsv":
@@ -83,7 +83,7 @@ def maps(console: Console, name: str | None) -> None:
     else:
         console.lines(_tree(console, body))
         if not body["maps"]:
-            console.say(f"{chosen} reports no maps")
+            console.say(f"{node_name} reports no maps")
 
 
 def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
@@ -117,7 +117,7 @@ def _tree(console: Console, body: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _said_of_disk(path: Mapping[str, Any]) -> str:
-    """What a path says of the disk at its end; told only where the paths of a map do not say the same."""
+    """Describe the disk behind a path. The agent reports these fields only if the paths of a map disagree."""
     number, size = path.get("lun_number"), path.get("size_bytes")
     words = [f"LUN {number}" if number is not None else "", f"serial number {path['serial']}" if path.get("serial") else ""]
     return printable(", ".join(filter(None, [*words, str(path.get("product") or ""), size_text(size) if size else ""])))
@@ -128,5 +128,5 @@ def _records(body: Mapping[str, Any]) -> Iterator[tuple[str, ...]]:
         head = (str(body["node"]), str(entry["wwid"]), str(entry.get("alias") or ""), str(entry.get("state", "unknown")))
         for group in entry.get("path_groups") or ():
             for path in group.get("paths") or ():
-                named = (str(path.get(name) or "") for name in ("id", "dev", "class", "chk", "dm"))
-                yield (*head, str(group.get("group")), *named)
+                fields = (str(path.get(name) or "") for name in ("id", "dev", "class", "chk", "dm"))
+                yield (*head, str(group.get("group")), *fields)

@@ -1,4 +1,4 @@
-"""`pathmesh overrides`: the free-form part of multipath.conf, a document with a digest of its own."""
+"""The `pathmesh overrides` commands, which manage the free-form part of multipath.conf. That document has its own digest."""
 
 import click
 

@@ -1,4 +1,4 @@
-"""`pathmesh record`: keep what the agent was told, to look at it later or to report a fault."""
+"""The `pathmesh record` command, which saves a trace of the agent's recent protocol events for replay or a bug report."""
 
 import os
 from pathlib import Path
@@ -37,20 +37,20 @@ def _check_new(file: Path) -> None:
 
 
 def _write(file: Path, data: bytes) -> None:
-    """Write a new file that its owner alone can read; nothing is left of it if that fails."""
+    """Write a new file that only its owner can read. If writing fails, the file is removed."""
     try:
         descriptor = os.open(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
     except FileExistsError:
         _check_new(file)
         raise
-    except OSError as fault:
-        raise _unwritable(file, fault) from None
+    except OSError as error:
+        raise _unwritable(file, error) from None
     try:
-        with os.fdopen(descriptor, "wb") as written:
-            written.write(data)
-    except OSError as fault:
+        with os.fdopen(descriptor, "wb") as stream:
+            stream.write(data)
+    except OSError as error:
         file.unlink(missing_ok=True)
-        raise _unwritable(file, fault) from None
+        raise _unwritable(file, error) from None
 
 
 def _unwritable(file: Path, fault: OSError) -> UsageError:

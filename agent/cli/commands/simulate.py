@@ -1,4 +1,4 @@
-"""`pathmesh simulate-host`: a stand-in for multipathd, for demonstrations and tests."""
+"""The `pathmesh simulate-host` command, which runs a simulated multipathd for demonstrations and tests."""
 
 from pathlib import Path
 

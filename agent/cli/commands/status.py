@@ -1,4 +1,4 @@
-"""`pathmesh status`."""
+"""The `pathmesh status` command with its filters and --watch. `agent.cli.fast_status` handles the plain form."""
 
 from functools import partial
 from typing import Any
@@ -30,14 +30,14 @@ def status(console: Console, state: str | None, node: str | None, watch: bool, i
     """
     selection = Selection(state, node)
 
-    def look() -> Any:
+    def fetch() -> Any:
         document = console.get("/v1/status")
         selection.check(document["nodes"])
         return document
 
     if watch:
-        keep_showing(console, interval, look, partial(show_selected, console, selection), partial(screen, console, selection))
+        keep_showing(console, interval, fetch, partial(show_selected, console, selection), partial(screen, console, selection))
     elif selection.narrows:
-        show_selected(console, selection, look())
+        show_selected(console, selection, fetch())
     else:
         show_status(console)

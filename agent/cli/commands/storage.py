@@ -1,4 +1,7 @@
-"""`pathmesh storage`: the storages, from which the nodes that should see a LUN are derived."""
+"""The `pathmesh storage` commands, which manage volume groups, iSCSI targets and other storages.
+
+The storages determine which nodes are expected to see a LUN.
+"""
 
 from collections.abc import Mapping
 from typing import Any
@@ -37,9 +40,9 @@ def storage() -> None:
 def list_storages(console: Console) -> None:
     """List the configured storages, and those that Proxmox VE has on LUNs."""
     body = console.get(STORAGES)
-    theirs = [entry for entry in console.get("/v1/storages")["storages"] if entry.get("owner") == "proxmox"]
+    proxmox = [entry for entry in console.get("/v1/storages")["storages"] if entry.get("owner") == "proxmox"]
     if console.output == "json":
-        console.json(body | {"proxmox": theirs})
+        console.json(body | {"proxmox": proxmox})
         return
     rows: list[list[Cell]] = []
     for entry in body["storages"]:
@@ -47,10 +50,10 @@ def list_storages(console: Console) -> None:
         nodes, base = options.pop("nodes", "all"), options.pop("base", MISSING)
         options.pop("type", None)
         rows.append([entry["id"], entry["type"], nodes, base, " ".join(f"{k}={v}" for k, v in sorted(options.items()))])
-    for entry in theirs:
+    for entry in proxmox:
         luns = text_of([str(lun["wwid"]) for lun in entry["luns"]])
-        owned = Worded(f"Proxmox VE's own, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
-        rows.append([str(entry["id"]), str(entry["type"]), text_of(entry["nodes"]), MISSING, owned])
+        owner = Worded(f"Proxmox VE's own, on {luns}", "owner=proxmox" + (f" wwids={luns}" if entry["luns"] else ""))
+        rows.append([str(entry["id"]), str(entry["type"]), text_of(entry["nodes"]), MISSING, owner])
     console.table(("STORAGE", "TYPE", "NODES", "BASE", "OPTIONS"), rows, empty="no storage is configured")
 
 
@@ -133,8 +136,8 @@ def allow(console: Console, portals: tuple[str, ...], revoke: bool, reason: str,
     elif not dry_run and answer["edit"] is None:
         console.say("nothing to change")
     else:
-        done = f"{'revoked' if revoke else 'allowed'}: {text_of(answer['portals'])}"
-        console.say(f"dry run: would be {done}" if dry_run else done)
+        outcome = f"{'revoked' if revoke else 'allowed'}: {text_of(answer['portals'])}"
+        console.say(f"dry run: would be {outcome}" if dry_run else outcome)
 
 
 @storage.command("status")
@@ -157,14 +160,14 @@ def status(console: Console, storage_id: str | None) -> None:
         rows = [_on_node(name, nodes[name]) for name in sorted(nodes)]
         header = ("NODE", "STATE", "SIZE", "FREE", "ACTIVE", "WHY", *(["VOLUMES"] if console.output == "tsv" else []))
         console.table(header, [row[: len(header)] for row in rows], empty=f"{storage_id} is used on no node")
-        for name, found in sorted(nodes.items()):
-            if active := (found.get("vg") or {}).get("active_names"):
+        for name, node_status in sorted(nodes.items()):
+            if active := (node_status.get("vg") or {}).get("active_names"):
                 console.say(f"active on {name}: {text_of(active)}")
     for entry in entries:
         for problem in entry.get("problems") or ():
             console.problem(problem)
-        for found in entry.get("findings") or () if storage_id is not None else ():
-            console.problem({**found, "message": f"{text_of(found['nodes'])}: {found['message']}"})
+        for finding in entry.get("findings") or () if storage_id is not None else ():
+            console.problem({**finding, "message": f"{text_of(finding['nodes'])}: {finding['message']}"})
 
 
 def _summary(entry: Mapping[str, Any]) -> list[Cell]:
@@ -180,16 +183,18 @@ def _summary(entry: Mapping[str, Any]) -> list[Cell]:
     ]
 
 
-def _on_node(name: str, found: Mapping[str, Any]) -> list[Cell]:
-    group, sessions = found.get("vg") or {}, found.get("sessions") or {}
-    reasons, portals = [str(reason) for reason in found.get("reasons") or ()], sessions.get("missing") or ()
-    why = Worded(text_of(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals]))
-    state, size = str(found.get("state")), group.get("size_bytes")
+def _on_node(name: str, node_status: Mapping[str, Any]) -> list[Cell]:
+    group, sessions = node_status.get("vg") or {}, node_status.get("sessions") or {}
+    reasons, portals = [str(reason) for reason in node_status.get("reasons") or ()], sessions.get("missing") or ()
+    explanation = Worded(
+        text_of(reasons + [f"no session at {p}" for p in portals]), ",".join(reasons + [f"no-session={p}" for p in portals])
+    )
+    state, size = str(node_status.get("state")), group.get("size_bytes")
     if not size:
-        return [name, Painted(state, state), MISSING, MISSING, MISSING, why, MISSING]
+        return [name, Painted(state, state), MISSING, MISSING, MISSING, explanation, MISSING]
     free, active, count = (group.get(field) for field in ("free_bytes", "active_volumes", "volumes"))
     sizes = size_text(size), Worded("0 B", 0) if free == 0 else size_text(free)
-    return [name, Painted(state, state), *sizes, Worded(f"{active} of {count}", active), why, text_of(count)]
+    return [name, Painted(state, state), *sizes, Worded(f"{active} of {count}", active), explanation, text_of(count)]
 
 
 @storage.command("volumes")
@@ -251,14 +256,14 @@ def activate(console: Console, storage_id: str, volumes: tuple[str, ...], everyt
 
 
 def _say_where_active(console: Console, storage_id: str, volumes: tuple[str, ...]) -> None:
-    """Say on which other nodes the logical volumes are active that are to be activated here, all if none is named."""
+    """Print the other nodes on which these logical volumes are active. Without `volumes`, all logical volumes count."""
     body = console.get("/v1/storages")
     wanted = {name.rpartition("/")[2].removeprefix(f"{storage_id}:") for name in volumes}
     status = next((entry.get("status") or {} for entry in body["storages"] if entry["id"] == storage_id), {})
-    for node, found in sorted(status.items()):
-        active = [name for name in (found.get("vg") or {}).get("active_names") or () if not wanted or name in wanted]
+    for node, node_status in sorted(status.items()):
+        active = [name for name in (node_status.get("vg") or {}).get("active_names") or () if not wanted or name in wanted]
         if active and node != body.get("node"):
-            when = f" when it was last heard ({found['state']})" if found["state"] == "unknown" else ""
+            when = f" when it was last heard ({node_status['state']})" if node_status["state"] == "unknown" else ""
             console.say(f"active on {node}{when}: {listed(active, _NAMED)}")
 
 
@@ -276,7 +281,7 @@ def deactivate(console: Console, storage_id: str, volumes: tuple[str, ...]) -> N
 
 
 def _logical(body: Mapping[str, Any]) -> str:
-    """The logical volumes that an answer is about, with the verb."""
+    """Return the subject and verb of a sentence about the logical volumes in a response."""
     group, volumes = body["vg"], [str(name) for name in body.get("volumes") or ()]
     if not volumes:
         return f"the volume group {group} is"
@@ -311,13 +316,13 @@ def create_vg(console: Console, storage_id: str, dry_run: bool, ignored: tuple[s
     if console.output == "json":
         console.json(answer)
     else:
-        done = "could be made" if dry_run else "is made"
-        console.say(f"the volume group {answer['vg']} {done} on {answer['path']}")
+        outcome = "could be made" if dry_run else "is made"
+        console.say(f"the volume group {answer['vg']} {outcome} on {answer['path']}")
         for warning in answer.get("warnings") or ():
             console.problem(warning)
 
 
 def _act(console: Console, storage_id: str, verb: str, body: Any, query: Mapping[str, str | None] | None = None) -> Any:
-    """Ask this node to do something; LVM may take its time."""
+    """Ask the agent to run a storage action, with a long timeout because LVM can be slow."""
     client = console.client(timeout=ACT_SECONDS)
     return client.request("POST", f"/v1/storages/{quoted(storage_id)}/{verb}", query=query or {}, body=body).json()

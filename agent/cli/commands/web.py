@@ -1,4 +1,4 @@
-"""`pathmesh web-login`, `web-sessions`: one-time links to the web page, and who has it open."""
+"""The `pathmesh web-login` and `web-sessions` commands, which create one-time links to the web page and manage its sessions."""
 
 import click
 
@@ -9,7 +9,7 @@ from agent.cli.output import text_of
 
 SESSIONS = "/v1/web/sessions"
 LEAST_OWN_PORT = 1024
-"""Below it only root may listen, also on the other end of a tunnel."""
+"""Only root may listen on lower ports. That also applies to the user's end of an SSH tunnel."""
 TUNNEL_PORT = 7980
 
 

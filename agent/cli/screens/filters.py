@@ -1,4 +1,4 @@
-"""`--state` and `--node`: which LUNs and nodes of the status are meant."""
+"""The `--state` and `--node` filters, which select LUNs and nodes from the status document."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
@@ -12,43 +12,49 @@ NODE_STATES = (
     *("in-sync", "teardown", "not-applicable"),
     *CELL_SEVERITY,
 )
-"""Those of a node, of its apply, and of its maps."""
+"""The states of a node, of its apply, and of its maps."""
 
 
 class Selection(NamedTuple):
-    """A state and a node; None means any."""
+    """A filter by state and by node. None matches any value."""
 
     state: str | None = None
     node: str | None = None
 
     @property
     def narrows(self) -> bool:
-        """Whether anything may be left out."""
+        """Whether the filter can exclude anything."""
         return self.state is not None or self.node is not None
 
     def check(self, nodes: Iterable[Mapping[str, Any]]) -> None:
-        """Raise UsageError if the node is none of these: an empty list would read as if all were well."""
+        """Raise `UsageError` if the selected node is not among `nodes`. An empty result would wrongly suggest that all is well."""
         if self.node is not None and all(node["node"] != self.node for node in nodes):
             raise UsageError(f"no node named {self.node!r}", code="not-found", hint="see `pathmesh node ls`")
 
     def has_lun(self, lun: Mapping[str, Any]) -> bool:
-        """Whether a LUN is in the state: on the node, else as a whole or on any node. One healthy map does not make it healthy."""
+        """Return whether a LUN is in the selected state on the selected node.
+
+        Without a node, the LUN's overall state or its state on any node may match. For `healthy`, only the overall state counts.
+        """
         cells = {name: cell.get("state") for name, cell in (lun.get("nodes") or {}).items()}
         if self.node is not None:
-            there = cells.get(self.node, "absent")
+            cell_state = cells.get(self.node, "absent")
             if self.state in CELL_SEVERITY:
-                return bool(there == self.state)
-            return there != "absent" and self.state in (None, lun.get("state"))
+                return bool(cell_state == self.state)
+            return cell_state != "absent" and self.state in (None, lun.get("state"))
         return self.state in (None, lun.get("state")) or (self.state != "healthy" and self.state in cells.values())
 
     def has_node(self, node: Mapping[str, Any]) -> bool:
-        """Whether it is the node, and it, its apply or one of its maps is in the state; it is healthy if all of them are well."""
+        """Return whether this is the selected node, and the node, its apply or one of its maps is in the selected state.
+
+        `healthy` matches only if all of them are healthy.
+        """
         if self.node not in (None, node["node"]):
             return False
         return self.state is None or (is_well(node) if self.state == "healthy" else self.state in _states(node))
 
     def of_status(self, document: Mapping[str, Any]) -> dict[str, Any]:
-        """The status with these LUNs and nodes, without the findings of other nodes. What it says of the whole cluster stays."""
+        """Return the status with only the selected LUNs and nodes, and without other nodes' findings. Cluster-wide fields are kept."""
         self.check(document["nodes"])
         findings = document.get("findings") or []
         return {
@@ -56,20 +62,20 @@ class Selection(NamedTuple):
             "luns": [self.on_node(lun) for lun in document["luns"] if self.has_lun(lun)],
             **({"subsystems": self.of_subsystems(document)} if "subsystems" in document else {}),
             "nodes": [node for node in document["nodes"] if self.has_node(node)],
-            "findings": [found for found in findings if self.node is None or not found.get("nodes") or self.node in found["nodes"]],
+            "findings": [finding for finding in findings if self.node is None or not finding.get("nodes") or self.node in finding["nodes"]],
         }
 
     def of_subsystems(self, document: Mapping[str, Any]) -> list[dict[str, Any]]:
         """Return the selected NVMe subsystems of a status, each with its selected namespaces."""
         selected = []
         for subsystem in document.get("subsystems") or ():
-            namespaces = [self.on_node(each) for each in subsystem["namespaces"] if self.has_lun(each)]
+            namespaces = [self.on_node(namespace) for namespace in subsystem["namespaces"] if self.has_lun(namespace)]
             if namespaces or self.has_lun(subsystem):
                 selected.append({**self.on_node(subsystem), "namespaces": namespaces})
         return selected
 
     def on_node(self, row: Mapping[str, Any]) -> dict[str, Any]:
-        """A LUN, or a row of the matrix, without the cells of other nodes."""
+        """Return a LUN or a matrix row without the cells of other nodes."""
         return {**row, "nodes": {name: cell for name, cell in (row.get("nodes") or {}).items() if self.node in (None, name)}}
 
 
@@ -77,7 +83,7 @@ EVERYTHING = Selection()
 
 
 def is_well(node: Mapping[str, Any]) -> bool:
-    """Whether a node is online, has applied the configuration, and has no map in trouble."""
+    """Return whether a node is online, has applied the configuration, and has no unhealthy map."""
     return _states(node) <= {"online", "maintenance", "in-sync", "not-applicable", "healthy", "absent", "unexpected"}
 
 

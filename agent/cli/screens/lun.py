@@ -1,4 +1,4 @@
-"""What `pathmesh lun show` prints: the options of one LUN, and its health on every node."""
+"""The output of `pathmesh lun show`: the options of one LUN, and its health on every node."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
@@ -11,7 +11,7 @@ from store.codes.table import told, worst_first
 
 
 def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, health: Mapping[str, Any] | None) -> None:
-    """Print a LUN in the form that was chosen. Without a `section` it is not allow-listed, without `health` its state is unknown."""
+    """Print a LUN in the selected output format. `section` is None if it is not allow-listed, and `health` if its state is unknown."""
     if console.output == "json":
         console.json({**(section or {"wwid": wwid, "options": None}), "health": health})
         return
@@ -29,12 +29,12 @@ def show_lun(console: Console, wwid: str, section: Mapping[str, Any] | None, hea
         console.lines(["", *aligned(("OPTION", "VALUE"), rows, color=console.colors)])
     if health is not None and health.get("nodes"):
         findings = health.get("findings") or ()
-        known = {str(found.get("code")) for found in findings}
-        console.lines(["", *_cells(console, health["nodes"]), *_flags(health["nodes"], known), *_findings(console, findings)])
+        reported_codes = {str(finding.get("code")) for finding in findings}
+        console.lines(["", *_cells(console, health["nodes"]), *_flags(health["nodes"], reported_codes), *_findings(console, findings)])
 
 
 def _records(options: Mapping[str, str], health: Mapping[str, Any]) -> Iterator[tuple[str, str, str, str]]:
-    """One row for each option, each fact about the LUN, and each fact about it on a node."""
+    """Yield the TSV records: one per option, per fact about the LUN, and per fact about the LUN on a node."""
     for name, value in sorted(options.items()):
         yield "option", "", name, value
     if not health:
@@ -84,24 +84,24 @@ def _reasons(cell: Mapping[str, Any]) -> list[str]:
 
 
 def _findings(console: Console, findings: Sequence[Mapping[str, Any]]) -> list[str]:
-    """What somebody should do about it."""
+    """Return the lines for the LUN's findings and their hints."""
     lines = []
-    for found in findings:
-        level = str(found.get("severity") or "error")
-        lines.append(f"{console.paint(level, level)}: {one_line(str(found.get('code')))}: {one_line(str(found.get('message')))}")
-        if found.get("hint"):
-            lines.append(f"  hint: {one_line(str(found['hint']))}")
+    for finding in findings:
+        level = str(finding.get("severity") or "error")
+        lines.append(f"{console.paint(level, level)}: {one_line(str(finding.get('code')))}: {one_line(str(finding.get('message')))}")
+        if finding.get("hint"):
+            lines.append(f"  hint: {one_line(str(finding['hint']))}")
     return ["", *lines] if lines else []
 
 
 def _flags(cells: Mapping[str, Any], known: Collection[str]) -> list[str]:
-    """What is worth knowing although it works, and where; not what is `known` from the findings."""
-    found: dict[str, list[str]] = {}
+    """Return a line per flag with the nodes that report it. Flags in `reported_codes` are already shown as findings and are omitted."""
+    nodes_by_flag: dict[str, list[str]] = {}
     for name, cell in sorted(cells.items()):
         for flag in cell.get("flags") or ():
             if flag not in known:
-                found.setdefault(str(flag), []).append(name)
-    lines = [one_line(f"! on {', '.join(found[flag])}: {told(flag)}") for flag in sorted(found, key=worst_first)]
+                nodes_by_flag.setdefault(str(flag), []).append(name)
+    lines = [one_line(f"! on {', '.join(nodes_by_flag[flag])}: {told(flag)}") for flag in sorted(nodes_by_flag, key=worst_first)]
     return ["", *lines] if lines else []
 
 

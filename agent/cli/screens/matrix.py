@@ -1,4 +1,4 @@
-"""What `pathmesh matrix` prints: as many nodes as the screen has room for, the worst first."""
+"""The output of `pathmesh matrix`: a table of resources by nodes, with as many nodes as fit the screen, worst first."""
 
 import re
 import textwrap
@@ -19,7 +19,7 @@ Row = Mapping[str, Any]
 
 NOTHING = "no such resource"
 NAME_WIDTH = 33
-"""That of a usual WWID. A longer name is not cut, for commands take it: it gets a line of its own."""
+"""The length of a typical WWID. A longer name gets a line of its own, and is not truncated because commands take it as an argument."""
 _GAP = 2
 _OF_THE_DISK = frozenset({MERGED_LUNS, LUN_SHRUNK, SIZES_DIFFER})
 _SHORT = {"failed": "FAIL", "missing": "MISS", "degraded": "deg", "unknown": "?", "pending": "pend", "unexpected": "unex"}
@@ -28,21 +28,21 @@ _WELL = ("unexpected", "healthy", "absent")
 _TITLES = {"multipath.map": "", "nvme.subsystem": "", "multipath.apply": "apply "}
 
 
-def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], room: int | None = None) -> list[str]:
-    """The lines of the matrix. To fit into `room` lines it leaves out the notes, then the last rows."""
+def screen(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], max_lines: int | None = None) -> list[str]:
+    """Return the lines of the matrix. To fit into `max_lines`, the notes are dropped first, then the last rows."""
     if not rows:
         return [NOTHING]
     rows = sorted(rows, key=lambda row: (lun_rank(row), str(row.get("kind")), _natural(_name(row, aliases))))
     width = console.size.columns
-    (header, *body), foot = (_whole(console, rows, aliases), []) if console.verbose else _fitted(console, rows, aliases, width)
-    foot, notes = _wrapped(foot, width), _wrapped(_notes(rows, aliases), width)
-    if room is not None:
-        left, needed = room - 1 - len(foot), list(accumulate(map(len, body)))
-        notes = notes if needed[-1] + len(notes) <= left else []
-        if needed[-1] > left:
-            shown = sum(lines < left for lines in needed)
+    (header, *body), footer = (_whole(console, rows, aliases), []) if console.verbose else _fitted(console, rows, aliases, width)
+    footer, notes = _wrapped(footer, width), _wrapped(_notes(rows, aliases), width)
+    if max_lines is not None:
+        available, needed = max_lines - 1 - len(footer), list(accumulate(map(len, body)))
+        notes = notes if needed[-1] + len(notes) <= available else []
+        if needed[-1] > available:
+            shown = sum(lines < available for lines in needed)
             body[shown:] = [[f"and {len(body) - shown} more rows"]]
-    return [*header, *(line for lines in body for line in lines), *foot, *notes]
+    return [*header, *(line for lines in body for line in lines), *footer, *notes]
 
 
 def _whole(console: Console, rows: Sequence[Row], aliases: Mapping[str, str]) -> list[list[str]]:
@@ -55,51 +55,54 @@ def _whole(console: Console, rows: Sequence[Row], aliases: Mapping[str, str]) ->
 
 
 def _fitted(console: Console, rows: Sequence[Row], aliases: Mapping[str, str], width: int) -> tuple[list[list[str]], list[str]]:
-    """The lines of the header and of each row, and what is to be said below them. One node is shown whatever the width."""
+    """Return the lines of the header and of each row, and the footer. At least one node is shown, whatever the width."""
     names = [printable(_name(row, aliases)) for row in rows]
     longest = min(NAME_WIDTH, width // 2)
     header = ["RESOURCE", "STATE"]
     columns = [[Painted(name if len(name) <= longest else "", "") for name in names], [_state(row) for row in rows]]
-    left = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
-    troubles, most = _troubles(rows), max(left, 8)
-    for number, node in enumerate(troubles):
+    available = width - sum(_width(title, column) + _GAP for title, column in zip(header, columns, strict=True))
+    has_problems, max_title = _troubles(rows), max(available, 8)
+    for number, node in enumerate(has_problems):
         title, column = printable(node), [_short_cell(row["nodes"].get(node)) for row in rows]
-        title = title if len(title) <= most else f"{title[: most - 6]}..{title[-4:]}"
-        if number and _width(title, column) > left:
+        title = title if len(title) <= max_title else f"{title[: max_title - 6]}..{title[-4:]}"
+        if number and _width(title, column) > available:
             break
-        left -= _width(title, column) + _GAP
+        available -= _width(title, column) + _GAP
         header.append(title)
         columns.append(column)
     first, *lines = aligned(header, list(zip(*columns, strict=True)), color=console.colors)
     body = [[line] if len(name) <= longest else [*textwrap.wrap(name, width), line] for name, line in zip(names, lines, strict=True)]
-    hidden = list(troubles.values())[len(columns) - 2 :]
-    foot = [f"{more_nodes(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
-    states = {row["nodes"].get(node, {}).get("state") for node in list(troubles)[: len(columns) - 2] for row in rows}
-    legend = [f"{word}={state}" for state, word in _SHORT.items() if state in states]
-    legend += [words for sign, words in _SIGNS.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
+    hidden = list(has_problems.values())[len(columns) - 2 :]
+    footer = [f"{more_nodes(len(hidden), sum(hidden))}: -v shows all, --node N one"] if hidden else []
+    states = {row["nodes"].get(node, {}).get("state") for node in list(has_problems)[: len(columns) - 2] for row in rows}
+    legend = [f"{abbreviation}={state}" for state, abbreviation in _SHORT.items() if state in states]
+    legend += [meaning for sign, meaning in _SIGNS.items() if any(sign in cell.text for column in columns[2:] for cell in column)]
     if legend:
-        foot.append(", ".join(legend))
-    return [[first], *body], foot
+        footer.append(", ".join(legend))
+    return [[first], *body], footer
 
 
 def _troubles(rows: Sequence[Row]) -> dict[str, bool]:
-    """The nodes, and whether each has trouble. First is who has the fewest paths, then most of the worst state, then most marks."""
+    """Return for each node, in display order, whether it has problems.
+
+    Nodes are sorted by fewest paths, then by most cells in the worst state, then by most marked cells.
+    """
     marked = len(CELL_SEVERITY)
-    found: dict[str, Counter[int]] = {node: Counter() for node in {node for row in rows for node in row["nodes"]}}
-    fewest = dict.fromkeys(found, float("inf"))
+    counts: dict[str, Counter[int]] = {node: Counter() for node in {node for row in rows for node in row["nodes"]}}
+    fewest = dict.fromkeys(counts, float("inf"))
     for row in rows:
         for node, cell in row["nodes"].items():
             if cell.get("state") not in _WELL or on_last_path(cell):
                 fewest[node] = min(fewest[node], cell_rank(cell)[0])
-                found[node][severity(cell.get("state"), CELL_SEVERITY)] += 1
+                counts[node][severity(cell.get("state"), CELL_SEVERITY)] += 1
             elif _marks(cell):
-                found[node][marked] += 1
-    order = sorted(found, key=lambda node: (fewest[node], [-found[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
-    return {node: bool(found[node].keys() - {marked}) for node in order}
+                counts[node][marked] += 1
+    order = sorted(counts, key=lambda node: (fewest[node], [-counts[node][rank] for rank in range(-1, marked + 1)], _natural(node), node))
+    return {node: bool(counts[node].keys() - {marked}) for node in order}
 
 
 def _natural(name: str) -> str:
-    """The key by which n2 comes before n10."""
+    """Return a natural sort key, so that n2 sorts before n10."""
     return re.sub(r"\d+$", lambda number: number[0].zfill(8), name)
 
 
@@ -125,17 +128,17 @@ def _wrapped(lines: Sequence[str], width: int) -> list[str]:
 
 
 def _short_cell(cell: Mapping[str, Any] | None) -> Painted:
-    """Paths alone are a healthy cell: every other has a word, for colours may be off."""
+    """Return the compact form of a cell. A healthy cell shows only its paths. Any other state is named, since colours may be off."""
     state = str((cell or {}).get("state", "absent"))
     if cell is None or state == "absent":
         return Painted("-", "dim")
-    words = (paths_text(cell) or "ok") if state == "healthy" else f"{_SHORT.get(state, state)} {paths_text(cell)}".rstrip()
+    text = (paths_text(cell) or "ok") if state == "healthy" else f"{_SHORT.get(state, state)} {paths_text(cell)}".rstrip()
     if on_last_path(cell):
-        words += "*"
+        text += "*"
     elif isinstance(cell.get("last"), Mapping):
-        was = str(cell["last"].get("state"))
-        words += f"({'ok' if was == 'healthy' else _SHORT.get(was, was)})"
-    return Painted(words + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
+        previous = str(cell["last"].get("state"))
+        text += f"({'ok' if previous == 'healthy' else _SHORT.get(previous, previous)})"
+    return Painted(text + ("!" if _marks(cell) else ""), "single" if on_last_path(cell) else state)
 
 
 def _cell(cell: Mapping[str, Any] | None) -> Cell:
@@ -157,19 +160,19 @@ def _flags(cell: Mapping[str, Any]) -> list[str]:
 
 
 def _marks(cell: Mapping[str, Any]) -> list[str]:
-    """What a `!` stands for: the flags, and why a cell is not well although its paths are."""
+    """Return the codes that a `!` stands for: the cell's flags, and problems with the disk that its path counts do not show."""
     return list(dict.fromkeys([*(str(reason) for reason in cell.get("reasons") or () if reason in _OF_THE_DISK), *_flags(cell)]))
 
 
 def _notes(rows: Sequence[Row], aliases: Mapping[str, str]) -> list[str]:
-    """What each flag means, with what carries it and where."""
-    found: dict[str, dict[str, list[str]]] = {}
+    """Return the notes below the table, which explain each mark and list the resources and nodes that have it."""
+    by_flag: dict[str, dict[str, list[str]]] = {}
     for row in rows:
         for node, cell in sorted(row["nodes"].items(), key=lambda item: _natural(item[0])):
             for flag in _marks(cell):
-                found.setdefault(flag, {}).setdefault(_name(row, aliases), []).append(node)
+                by_flag.setdefault(flag, {}).setdefault(_name(row, aliases), []).append(node)
     lines = []
-    for flag in sorted(found, key=worst_first):
+    for flag in sorted(by_flag, key=worst_first):
         lines += ["", one_line(f"! {told(flag)}")]
-        lines += ["  " + one_line(f"{name} on {', '.join(nodes)}") for name, nodes in sorted(found[flag].items())]
+        lines += ["  " + one_line(f"{name} on {', '.join(nodes)}") for name, nodes in sorted(by_flag[flag].items())]
     return lines

@@ -11,7 +11,7 @@ from store.errors import listed
 
 SUBSYSTEMS_SHOWN = 8
 NAMESPACES_SHOWN = 8
-"""How many subsystems, and namespaces of each, fit the status screen. With --verbose it shows all."""
+"""How many subsystems, and namespaces per subsystem, fit the status screen. With --verbose, all are shown."""
 
 Subsystem = Mapping[str, Any]
 
@@ -21,21 +21,24 @@ def status_lines(console: Console, subsystems: Sequence[Subsystem]) -> Iterator[
     if not subsystems:
         return
     yield ""
-    yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {counts_text(Counter(each['state'] for each in subsystems), LUN_SEVERITY)}"
+    yield f"{console.paint('NVME SUBSYSTEMS', 'bold')}  {counts_text(Counter(entry['state'] for entry in subsystems), LUN_SEVERITY)}"
     shown = _worst_first(subsystems)[: None if console.verbose else SUBSYSTEMS_SHOWN]
-    rows: list[list[Cell]] = [[_painted(each), each["nqn"], text_of(each["product"])] for each in shown]
+    rows: list[list[Cell]] = [[_painted(entry), entry["nqn"], text_of(entry["product"])] for entry in shown]
     for line, subsystem in zip(aligned(("",) * 3, rows, color=console.colors, indent="  "), shown, strict=True):
         yield line
         for name, cell in _cells(subsystem):
             if cell["state"] != "healthy":
                 details = one_line(f"{_live_controllers(cell)} controllers live ({', '.join(cell['reasons'])})")
                 yield f"      {one_line(name)}: {console.paint(cell['state'], cell['state'])}, {details}"
-        namespaces = sorted(subsystem["namespaces"], key=lambda each: severity(each["state"], LUN_SEVERITY))
-        first = namespaces[: None if console.verbose else NAMESPACES_SHOWN]
-        rows = [[_painted(each), f"namespace {each['nsid']}", each["wwid"], size_text(each["size_bytes"]), _where(each)] for each in first]
+        namespaces = sorted(subsystem["namespaces"], key=lambda entry: severity(entry["state"], LUN_SEVERITY))
+        listed_namespaces = namespaces[: None if console.verbose else NAMESPACES_SHOWN]
+        rows = [
+            [_painted(entry), f"namespace {entry['nsid']}", entry["wwid"], size_text(entry["size_bytes"]), _where(entry)]
+            for entry in listed_namespaces
+        ]
         yield from aligned(("",) * 5, rows, color=console.colors, indent="    ")
-        if len(namespaces) > len(first):
-            yield f"    and {len(namespaces) - len(first)} more: pathmesh status -v"
+        if len(namespaces) > len(listed_namespaces):
+            yield f"    and {len(namespaces) - len(listed_namespaces)} more: pathmesh status -v"
     if len(subsystems) > len(shown):
         yield f"  and {len(subsystems) - len(shown)} more: pathmesh status -v"
 
@@ -44,8 +47,8 @@ def status_records(subsystems: Sequence[Subsystem]) -> Iterator[tuple[str, str, 
     """Yield the TSV records of the status: kind, name, state, and the nodes on which it is not healthy."""
     for subsystem in subsystems:
         yield "subsystem", subsystem["nqn"], subsystem["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(subsystem))
-        for each in subsystem["namespaces"]:
-            yield "namespace", each["wwid"], each["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(each))
+        for namespace in subsystem["namespaces"]:
+            yield "namespace", namespace["wwid"], namespace["state"], ",".join(f"{node}={state}" for node, state in _unhealthy(namespace))
 
 
 def list_lines(console: Console, subsystems: Sequence[Subsystem]) -> list[str]:
@@ -54,9 +57,11 @@ def list_lines(console: Console, subsystems: Sequence[Subsystem]) -> list[str]:
     for subsystem in _worst_first(subsystems):
         nodes = text_of(sorted(subsystem["nodes"]))
         rows.append([subsystem["nqn"], MISSING, _painted(subsystem), MISSING, text_of(subsystem["product"]), nodes])
-        for each in subsystem["namespaces"]:
-            nodes = text_of(sorted(each["nodes"]))
-            rows.append([f"  {each['wwid']}", str(each["nsid"]), _painted(each), size_text(each["size_bytes"]), MISSING, nodes])
+        for namespace in subsystem["namespaces"]:
+            nodes = text_of(sorted(namespace["nodes"]))
+            rows.append(
+                [f"  {namespace['wwid']}", str(namespace["nsid"]), _painted(namespace), size_text(namespace["size_bytes"]), MISSING, nodes]
+            )
     return aligned(("NVME SUBSYSTEM / NAMESPACE", "NSID", "STATE", "SIZE", "ARRAY", "NODES"), rows, color=console.colors) if rows else []
 
 
@@ -84,9 +89,9 @@ def _show_lines(console: Console, subsystem: Subsystem) -> Iterator[str]:
     ]
     controllers: list[list[Cell]] = [[name, *controller] for name, cell in cells for controller in _controllers(cell)]
     namespaces: list[list[Cell]] = [
-        [str(each["nsid"]), each["wwid"], size_text(each["size_bytes"]), name, _painted(cell), _path_states(cell)]
-        for each in subsystem["namespaces"]
-        for name, cell in each["nodes"].items()
+        [str(namespace["nsid"]), namespace["wwid"], size_text(namespace["size_bytes"]), name, _painted(cell), _path_states(cell)]
+        for namespace in subsystem["namespaces"]
+        for name, cell in namespace["nodes"].items()
     ]
     for header, rows in (
         (("NODE", "STATE", "LIVE", "AGE", "REASONS"), nodes),
@@ -97,7 +102,7 @@ def _show_lines(console: Console, subsystem: Subsystem) -> Iterator[str]:
             yield from ("", *aligned(header, rows, color=console.colors))
     for name, cell in cells:
         total = cell["namespace_count"] + cell["lost_namespace_count"]
-        if (omitted := total - sum(name in each["nodes"] for each in subsystem["namespaces"])) > 0:
+        if (omitted := total - sum(name in namespace["nodes"] for namespace in subsystem["namespaces"])) > 0:
             yield one_line(f"{name} checks {omitted} more namespaces, which are not listed.")
     if subsystem["findings"]:
         yield ""
@@ -115,13 +120,13 @@ def _show_records(subsystem: Subsystem) -> Iterator[tuple[str, str, str, str]]:
             yield "node", name, member, text_of(cell[member])
         for identity, state in _controllers(cell):
             yield "controller", name, identity, state
-    for each in subsystem["namespaces"]:
-        for name, cell in each["nodes"].items():
-            yield "namespace", name, each["wwid"], cell["state"]
+    for namespace in subsystem["namespaces"]:
+        for name, cell in namespace["nodes"].items():
+            yield "namespace", name, namespace["wwid"], cell["state"]
 
 
 def _worst_first(subsystems: Sequence[Subsystem]) -> list[Subsystem]:
-    return sorted(subsystems, key=lambda each: (lun_rank(each), each["nqn"]))
+    return sorted(subsystems, key=lambda subsystem: (lun_rank(subsystem), subsystem["nqn"]))
 
 
 def _cells(subsystem: Subsystem) -> list[tuple[str, Mapping[str, Any]]]:
@@ -133,12 +138,12 @@ def _painted(entry: Mapping[str, Any]) -> Painted:
 
 
 def _controllers(cell: Mapping[str, Any]) -> list[tuple[str, str]]:
-    controllers = [(each["id"], each["state"]) for each in cell["controllers"]] + [(each, "missing") for each in cell["missing_paths"]]
+    controllers = [(entry["id"], entry["state"]) for entry in cell["controllers"]] + [(entry, "missing") for entry in cell["missing_paths"]]
     return [(identity, f"unknown (was {state})" if cell["state"] == "unknown" else state) for identity, state in controllers]
 
 
 def _live_controllers(cell: Mapping[str, Any]) -> str:
-    live = "?" if cell["state"] == "unknown" else sum(each["state"] == "live" for each in cell["controllers"])
+    live = "?" if cell["state"] == "unknown" else sum(controller["state"] == "live" for controller in cell["controllers"])
     return f"{live}/{len(_controllers(cell))}"
 
 

@@ -1,4 +1,4 @@
-"""LUNs and cells, as the API tells them, in the order of `agent.diagnosis.rank`. Pure."""
+"""Sort keys for LUNs and cells in the API's JSON format, following the order of `agent.diagnosis.rank`."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -8,30 +8,30 @@ from agent.diagnosis.rank import DOWN, PLENTY, is_last_path, paths_rank
 
 
 def on_last_path(cell: Mapping[str, Any]) -> bool:
-    """Whether a map works by a single path, be that accepted or not."""
+    """Return whether a map has exactly one usable path, whether or not an admin has accepted that."""
     return is_last_path(*_read(cell))
 
 
 def last_path_nodes(lun: Mapping[str, Any]) -> list[str]:
-    """The nodes on which a LUN does."""
+    """Return the nodes on which a LUN has exactly one usable path."""
     return sorted(name for name, cell in (lun.get("nodes") or {}).items() if on_last_path(cell))
 
 
 def cell_rank(cell: Mapping[str, Any]) -> tuple[float, int]:
-    """The key that sorts the worst cell first."""
-    gravity = severity(cell.get("state"), CELL_SEVERITY)
-    return _rank(gravity, CELL_SEVERITY.index("degraded"), paths_rank(*_read(cell)))
+    """Return a key that sorts the worst cell first."""
+    state_rank = severity(cell.get("state"), CELL_SEVERITY)
+    return _rank(state_rank, CELL_SEVERITY.index("degraded"), paths_rank(*_read(cell)))
 
 
 def lun_rank(lun: Mapping[str, Any]) -> tuple[float, int]:
-    """The same of LUNs, and of other rows of the matrix."""
+    """Return a key that sorts the worst LUN, or other matrix row, first."""
     ranks = (paths_rank(*_read(cell)) for cell in (lun.get("nodes") or {}).values())
-    fewest = min((rank for rank in ranks if rank != DOWN), default=PLENTY)  # whether a missing map matters, the row's state says
+    fewest = min((rank for rank in ranks if rank != DOWN), default=PLENTY)  # the row's state shows whether a missing map matters
     return _rank(severity(lun.get("state"), LUN_SEVERITY), LUN_SEVERITY.index("degraded"), fewest)
 
 
-def _rank(gravity: int, degraded: int, left: float) -> tuple[float, int]:
-    return (DOWN if gravity < degraded else left), gravity
+def _rank(state_rank: int, degraded: int, left: float) -> tuple[float, int]:
+    return (DOWN if state_rank < degraded else left), state_rank
 
 
 def _read(cell: Mapping[str, Any]) -> tuple[object, object]:

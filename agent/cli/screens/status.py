@@ -1,4 +1,4 @@
-"""What `pathmesh status` prints: the cluster on one screen, what is wrong first."""
+"""The output of `pathmesh status`: the cluster on one screen, with problems first."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -35,12 +35,12 @@ from store.errors import listed
 BAD_LUNS_SHOWN = 20
 GOOD_LUNS_SHOWN = 12
 FINDINGS_SHOWN = 20
-"""What fits one screen; --verbose shows all."""
+"""How many LUNs and findings fit on one screen. With --verbose, all are shown."""
 _BAD, _LAST, _GOOD = "with trouble", f"with {LAST_PATH}", "healthy or unused"
 
 
 def show_status(console: Console) -> None:
-    """Ask the agent, and print its answer in the form that was chosen."""
+    """Fetch the status from the agent and print it in the selected output format."""
     response = console.client().request("GET", "/v1/status")
     if console.output == "json":
         console.json_bytes(response)
@@ -49,7 +49,7 @@ def show_status(console: Console) -> None:
 
 
 def show_selected(console: Console, selection: Selection, whole: Mapping[str, Any]) -> None:
-    """Print what is selected of a status, in the form that was chosen."""
+    """Print the filtered status in the selected output format."""
     if console.output == "json":
         console.json(selection.of_status(whole))
     elif console.output == "tsv":
@@ -58,13 +58,13 @@ def show_selected(console: Console, selection: Selection, whole: Mapping[str, An
         console.lines(screen(console, selection, whole))
 
 
-def screen(console: Console, selection: Selection, whole: Mapping[str, Any], room: int | None = None) -> Iterator[str]:
-    """The lines of the status screen. Of `room` lines the nodes get a quarter, those with trouble first."""
+def screen(console: Console, selection: Selection, whole: Mapping[str, Any], max_lines: int | None = None) -> Iterator[str]:
+    """Yield the lines of the status screen. The node table gets a quarter of `max_lines`, with unhealthy nodes first."""
     document = selection.of_status(whole) if selection.narrows else whole
     nodes, hidden = document.get("nodes") or [], []
-    if room is not None and not console.verbose and len(nodes) > room // 4 + 1:
+    if max_lines is not None and not console.verbose and len(nodes) > max_lines // 4 + 1:
         nodes = sorted(nodes, key=_worst_first)
-        nodes, hidden = nodes[: room // 4], nodes[room // 4 :]
+        nodes, hidden = nodes[: max_lines // 4], nodes[max_lines // 4 :]
     yield from _head(console, whole)
     yield ""
     yield from _nodes(console, nodes) if nodes else ["no such node"]
@@ -90,10 +90,10 @@ def _head(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
     cluster = printable(str(document.get("cluster", "")))
     yield f"cluster {console.paint(cluster, 'bold')}  {console.paint(state, state)}"
     edits = config.get("edits")
-    made = "" if edits is None else f", {edits} edit{'' if edits == 1 else 's'}"
+    edit_count = "" if edits is None else f", {edits} edit{'' if edits == 1 else 's'}"
     yield (
         f"{online} of {len(nodes)} nodes online, seen from {printable(str(document.get('node', '')))};"
-        f" config {short(config.get('digest'))}{made}; {document.get('generated', '')}"
+        f" config {short(config.get('digest'))}{edit_count}; {document.get('generated', '')}"
     )
 
 
@@ -124,17 +124,17 @@ def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -
     luns = sorted(document.get("luns") or [], key=lambda lun: (lun_rank(lun), lun.get("alias") or lun.get("wwid")))
     groups = [_group(lun) for lun in luns]
     counts = counts_text(document.get("counts") or {}, LUN_SEVERITY)
-    last = sum(bool(last_path_nodes(lun)) for lun in luns)
-    worry = "; " + console.paint(f"{last} with {LAST_PATH}", "single") if last else ""
-    counts = f"{len(luns)} selected{worry}; the cluster has {counts}" if selection.narrows else counts + worry
+    on_one_path = sum(bool(last_path_nodes(lun)) for lun in luns)
+    warning = "; " + console.paint(f"{on_one_path} with {LAST_PATH}", "single") if on_one_path else ""
+    counts = f"{len(luns)} selected{warning}; the cluster has {counts}" if selection.narrows else counts + warning
     yield f"{console.paint('LUNS', 'bold')}  {counts if luns or any((document.get('counts') or {}).values()) else 'none'}"
     yield from _learning(luns)
-    room = {_BAD: BAD_LUNS_SHOWN, _LAST: GOOD_LUNS_SHOWN, _GOOD: max(0, GOOD_LUNS_SHOWN - sum(group != _GOOD for group in groups))}
+    budget = {_BAD: BAD_LUNS_SHOWN, _LAST: GOOD_LUNS_SHOWN, _GOOD: max(0, GOOD_LUNS_SHOWN - sum(group != _GOOD for group in groups))}
     rows: list[list[Cell]] = []
     below: list[list[str]] = []
     for lun, group in zip(luns, groups, strict=True):
-        room[group] -= not console.verbose
-        if room[group] < 0:
+        budget[group] -= not console.verbose
+        if budget[group] < 0:
             continue
         state = str(lun.get("state", "unknown"))
         array = " ".join(str(lun[name]).strip() for name in ("vendor", "product") if lun.get(name))
@@ -147,17 +147,17 @@ def _luns(console: Console, document: Mapping[str, Any], selection: Selection) -
                 array or "-",
             ]
         )
-        also = selection.node if group == _BAD else None
-        below.append(list(_bad_cells(console, lun, also=also)) if group != _GOOD or selection.narrows else [])
+        always_show = selection.node if group == _BAD else None
+        below.append(list(_bad_cells(console, lun, also=always_show)) if group != _GOOD or selection.narrows else [])
     for line, detail in zip(aligned(("",) * 5, rows, color=console.colors, indent="  "), below, strict=True):
         yield line
         yield from detail
-    if parts := [f"{-left} more {group}" for group, left in room.items() if left < 0]:
+    if parts := [f"{-remaining} more {group}" for group, remaining in budget.items() if remaining < 0]:
         yield f"  and {', '.join(parts)}: pathmesh matrix, or pathmesh status -v"
 
 
 def _learning(luns: Collection[Mapping[str, Any]]) -> Iterator[str]:
-    """Say for which LUNs "healthy" does not yet mean that all paths are present."""
+    """Yield a note on the LUNs for which "healthy" does not yet mean that all paths are present."""
     names = [
         printable(str(lun.get("alias") or lun.get("wwid")))
         for lun in luns
@@ -168,14 +168,17 @@ def _learning(luns: Collection[Mapping[str, Any]]) -> Iterator[str]:
 
 
 def _group(lun: Mapping[str, Any]) -> str:
-    """Each has its own room on the screen: last paths that are accepted push no trouble off it."""
+    """Return a LUN's display group. Each group has its own line budget, so LUNs with an accepted single path hide no real problem."""
     if lun.get("state") not in ("healthy", "unused"):
         return _BAD
     return _LAST if last_path_nodes(lun) else _GOOD
 
 
 def _bad_cells(console: Console, lun: Mapping[str, Any], *, also: str | None) -> Iterator[str]:
-    """A line for each node on which the LUN is not healthy or has one path, and `also` for this one; below it lost and failed paths."""
+    """Yield a line for each node on which the LUN is unhealthy or has one path, followed by its lost and failed paths.
+
+    The node `always_show` gets a line in any case.
+    """
     cells = lun.get("nodes") or {}
     for name, cell in sorted(cells.items(), key=lambda item: (cell_rank(item[1]), item[0])):
         state = str(cell.get("state", "unknown"))
@@ -210,7 +213,7 @@ def _cell_words(console: Console, cell: Mapping[str, Any]) -> Iterator[str]:
 
 
 def state_text(cell: Mapping[str, Any]) -> str:
-    """A cell's state, with the last known one beside `unknown`, and with a last path."""
+    """Format a cell's state. Add the last known state if it is unknown, or a note if only one path is left."""
     state = str(cell.get("state", "unknown"))
     if isinstance(cell.get("last"), Mapping):
         return f"{state} (was {cell['last'].get('state')})"
@@ -218,7 +221,7 @@ def state_text(cell: Mapping[str, Any]) -> str:
 
 
 def accepted_text(cell: Mapping[str, Any]) -> str:
-    """Who accepted the cell's paths, until when and why; empty if nobody did."""
+    """Return who accepted the cell's paths, until when and why, or an empty string if they were not accepted."""
     acked = cell.get("acked")
     if not isinstance(acked, Mapping):
         return ""
@@ -228,7 +231,10 @@ def accepted_text(cell: Mapping[str, Any]) -> str:
 
 
 def paths_text(cell: Mapping[str, Any]) -> str:
-    """`usable/expected`, with `?` for what is not known yet; the usable paths alone when none are expected, nothing without paths."""
+    """Format a cell's paths as `usable/expected`, with `?` if the baseline is not learned yet.
+
+    Without an expected count, only the usable paths are shown. Without paths, the result is empty.
+    """
     paths = cell.get("paths")
     if not isinstance(paths, Mapping) or paths.get("usable") is None or cell.get("state") == "unknown":
         return ""
@@ -249,23 +255,25 @@ def _conflicts(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
 
 
 def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
-    """What the cluster's judgement names, then what nodes tell beside it."""
+    """Yield the PROBLEMS section: the problems and findings of the cluster diagnosis, then other messages from the nodes."""
     problems = (document.get("config") or {}).get("problems") or ()
     messages = {problem.get("message") for problem in problems}
     findings = [
-        found for found in document.get("findings") or () if found.get("message") not in messages and found.get("code") != CONFLICTS
+        finding for finding in document.get("findings") or () if finding.get("message") not in messages and finding.get("code") != CONFLICTS
     ]
     lines: list[str] = []
     for problem in by_kind(problems, verbose=console.verbose):
         head, hint = problem_text(problem)
         lines += _problem(console, str(problem.get("severity") or "error"), head, hint)
     shown = findings if console.verbose else _most_varied(findings)
-    for found in shown:
-        code, message = one_line(str(found.get("code", ""))), one_line(str(found.get("message", "")))
-        lines += _problem(console, str(found.get("severity") or "error"), f": {code}: {message}", one_line(str(found.get("hint") or "")))
+    for finding in shown:
+        code, message = one_line(str(finding.get("code", ""))), one_line(str(finding.get("message", "")))
+        lines += _problem(
+            console, str(finding.get("severity") or "error"), f": {code}: {message}", one_line(str(finding.get("hint") or ""))
+        )
     if len(findings) > len(shown):
         lines.append(f"  and {len(findings) - len(shown)} more: pathmesh status -v")
-    lines += _told_by_nodes(console, document, {(found.get("code"), node) for found in findings for node in found.get("nodes") or ()})
+    lines += _told_by_nodes(console, document, {(finding.get("code"), node) for finding in findings for node in finding.get("nodes") or ()})
     if lines:
         yield ""
         yield console.paint("PROBLEMS", "bold")
@@ -274,11 +282,11 @@ def _problems(console: Console, document: Mapping[str, Any]) -> Iterator[str]:
 
 def _most_varied(findings: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
     """Return the findings that fit on the screen, in their order. Many findings with one code do not displace those with other codes."""
-    seen: Counter[object] = Counter()
+    counts: Counter[object] = Counter()
     repeats = []
-    for found in findings:
-        repeats.append(seen[found.get("code")])
-        seen[found.get("code")] += 1
+    for finding in findings:
+        repeats.append(counts[finding.get("code")])
+        counts[finding.get("code")] += 1
     chosen = sorted(range(len(findings)), key=repeats.__getitem__)[:FINDINGS_SHOWN]
     return [findings[index] for index in sorted(chosen)]
 
@@ -290,7 +298,7 @@ def _problem(console: Console, level: str, words: str, hint: str) -> Iterator[st
 
 
 def _told_by_nodes(console: Console, document: Mapping[str, Any], known: Collection[tuple[Any, str]]) -> Iterator[str]:
-    """What apply and the facts of nodes say that is no finding (`known` by code and node): nobody has to act on it."""
+    """Yield the nodes' apply errors and notes that are not findings and so need no action. `reported` has the findings' codes and nodes."""
     for node in document.get("nodes") or ():
         name = str(node.get("node", ""))
         for error in (node.get("apply") or {}).get("errors") or ():

@@ -1,4 +1,4 @@
-"""`--watch`: a result again and again, in place on a terminal, else once for each change."""
+"""The `--watch` option: polls for a result and redraws it in place on a terminal, or otherwise prints it whenever it changes."""
 
 import sys
 import time
@@ -21,13 +21,13 @@ _CLOCKS = frozenset({"age_seconds", "generated", "observed_at"})
 
 
 def _number(ctx: click.Context, param: click.Parameter, value: float) -> float:
-    if str(value) == "nan":  # it passes every range
+    if str(value) == "nan":  # NaN passes every range check
         raise click.BadParameter("'nan' is no number", ctx, param)
     return value
 
 
 def watch_options(command: F) -> F:
-    """Give a command --watch and --interval."""
+    """Add --watch and --interval to a command."""
     watching = click.option("--watch", is_flag=True, help="Show it again and again, in place on a terminal, until Ctrl-C.")
     interval = click.option(
         "--interval",
@@ -44,16 +44,16 @@ def watch_options(command: F) -> F:
 def keep_showing(
     console: Console, interval: float, look: Callable[[], Seen], show: Callable[[Seen], None], frame: Callable[[Seen, int], Iterable[str]]
 ) -> None:
-    """Show what `look` finds until Ctrl-C. An agent that goes away after the first answer is waited for.
+    """Poll `fetch` and show its result until Ctrl-C. If the agent goes away after its first answer, wait for it to return.
 
-    `show` prints it as without --watch; `frame` gives its lines for a terminal that has room for so many.
+    `show` prints a result as it would appear without --watch. `frame` returns the lines for a terminal, given how many lines fit.
     """
-    looks = _looks(look(), look, interval)
+    polls = _looks(look(), look, interval)
     with suppress(KeyboardInterrupt):
         if console.output == "table" and sys.stdout.isatty():
-            _in_place(console, looks, frame)
+            _in_place(console, polls, frame)
         else:
-            _each_change(console, looks, show)
+            _each_change(console, polls, show)
 
 
 def show_list(
@@ -66,21 +66,21 @@ def show_list(
     empty: str,
     below: Callable[[Seen], Sequence[str]] = lambda _: (),
 ) -> None:
-    """Show what `look` finds as JSON, or its `rows` as a table; with an `interval` until Ctrl-C. `empty` is said of no rows.
+    """Show the result of `fetch` as JSON, or its `rows` as a table. With an `interval`, repeat until Ctrl-C.
 
-    `below` returns the lines of a second table, which is left out of TSV output.
+    `empty` is the message for no rows. `below` returns the lines of a second table, which is left out of TSV output.
     """
 
-    def show(seen: Seen) -> None:
+    def show(result: Seen) -> None:
         if console.output == "json":
-            console.json(seen)
-        elif console.output == "table" and below(seen):
-            console.lines(frame(seen, 0))
+            console.json(result)
+        elif console.output == "table" and below(result):
+            console.lines(frame(result, 0))
         else:
-            console.table(header, rows(seen), empty=empty)
+            console.table(header, rows(result), empty=empty)
 
-    def frame(seen: Seen, _: int) -> list[str]:
-        first, second = aligned(header, found, color=console.colors) if (found := rows(seen)) else [], below(seen)
+    def frame(result: Seen, _: int) -> list[str]:
+        first, second = aligned(header, table_rows, color=console.colors) if (table_rows := rows(result)) else [], below(result)
         return [*first, *([""] if first and second else []), *second] or [empty]
 
     if interval is None:
@@ -90,53 +90,53 @@ def show_list(
 
 
 def _looks(seen: Seen, look: Callable[[], Seen], interval: float) -> Iterator[tuple[Seen, str]]:
-    """The last answer, and why there is no newer one."""
-    fault = ""
+    """Yield, once per interval, the latest result and the error message of the last poll (empty if it succeeded)."""
+    failure = ""
     while True:
-        yield seen, fault
+        yield seen, failure
         time.sleep(interval)
         try:
-            seen, fault = look(), ""
+            seen, failure = look(), ""
         except (AgentUnreachable, ApiError) as error:
             if isinstance(error, ApiError) and error.status < 500:
                 raise
-            fault = one_line(error.message)
+            failure = one_line(error.message)
 
 
 def _in_place(console: Console, looks: Iterable[tuple[Seen, str]], frame: Callable[[Seen, int], Iterable[str]]) -> None:
-    """Draw each frame over the last one; what does not fit the screen is counted, so that nothing scrolls."""
-    at = ""
+    """Draw each frame over the previous one. Lines that do not fit are replaced by a count, so that the screen never scrolls."""
+    updated_at = ""
     try:
         click.echo(WRAP_OFF + CLEAR, nl=False, color=True)
-        for seen, fault in looks:
+        for result, failure in looks:
             width, height = console.size
-            room = max(height, 4) - 2
-            lines = list(frame(seen, room))
-            if len(lines) > room:
-                lines[room - 1 :] = [f"and {len(lines) - room + 1} more lines"]
-            at = at if fault else time.strftime("%H:%M:%S")
-            lines.append(console.paint(f"OLD, as of {at}: {fault}", "failed") if fault else f"{at}, Ctrl-C ends")
-            # Cleared first: after a line that fills the screen, clearing would take its last letter.
+            max_lines = max(height, 4) - 2
+            lines = list(frame(result, max_lines))
+            if len(lines) > max_lines:
+                lines[max_lines - 1 :] = [f"and {len(lines) - max_lines + 1} more lines"]
+            updated_at = updated_at if failure else time.strftime("%H:%M:%S")
+            lines.append(console.paint(f"OLD, as of {updated_at}: {failure}", "failed") if failure else f"{updated_at}, Ctrl-C ends")
+            # Clear before writing: clearing after a line of full width would erase its last character.
             click.echo(HOME + "".join(f"{CLEAR_LINE}{clipped(line, width)}\n" for line in lines) + CLEAR_BELOW, nl=False, color=True)
     finally:
         click.echo(WRAP_ON, nl=False, color=True)
 
 
 def _each_change(console: Console, looks: Iterable[tuple[Seen, str]], show: Callable[[Seen], None]) -> None:
-    shown, told = None, ""
-    for seen, fault in looks:
-        if fault != told:
-            console.say(f"{fault}; trying again" if fault else "the agent answers again")
-            told = fault
-        if (content := _timeless(seen)) != shown:
-            console.lines([""] if shown is not None and console.output == "table" else [])
-            show(seen)
+    previous, reported_failure = None, ""
+    for result, failure in looks:
+        if failure != reported_failure:
+            console.say(f"{failure}; trying again" if failure else "the agent answers again")
+            reported_failure = failure
+        if (content := _timeless(result)) != previous:
+            console.lines([""] if previous is not None and console.output == "table" else [])
+            show(result)
             sys.stdout.flush()
-            shown = content
+            previous = content
 
 
 def _timeless(value: Any) -> Any:
-    """A document without what changes by time alone."""
+    """Return a document without the fields that change through the passage of time alone."""
     if isinstance(value, dict):
-        return {name: _timeless(each) for name, each in value.items() if name not in _CLOCKS}
-    return [_timeless(each) for each in value] if isinstance(value, list | tuple) else value
+        return {name: _timeless(item) for name, item in value.items() if name not in _CLOCKS}
+    return [_timeless(item) for item in value] if isinstance(value, list | tuple) else value

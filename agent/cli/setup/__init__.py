@@ -1,1 +1,1 @@
-"""What `init` and `join` do around making a node: choose its address, tell of its maps, start its agent."""
+"""Steps that `init` and `join` share: choosing the node's address, describing the effect on its maps, and starting its agent."""

@@ -1,4 +1,4 @@
-"""At which of its addresses a new node is reached: said by the settings, by --address, by there being one, or by a person."""
+"""Selection of the address that a new node advertises: from the settings, from --address, the only one available, or by prompt."""
 
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
@@ -12,48 +12,53 @@ from agent.settings.value_types import WILDCARDS
 
 
 def is_open(gossip: GossipSettings) -> bool:
-    """Whether there are several, and the settings do not say which."""
+    """Return whether the host has several usable addresses and the settings do not select one."""
     return gossip.advertise is None and len(reachable(gossip.listen)) > 1
 
 
 def choose(gossip: GossipSettings, given: str | None, terminal: Terminal | None) -> dict[str, str]:
-    """The settings of `[gossip]` that must be added for the choice to last. Raises Misuse if it is wrong, or nobody makes it."""
+    """Return the `[gossip]` settings to add so that the chosen address persists.
+
+    Raises `CliUsageError` if the given address is invalid, or if none was chosen.
+    """
     ip = _asked(reachable(gossip.listen), terminal) if given is None else _checked(gossip, given)
     pairs = {"advertise": (gossip.advertise, gossip.listen), "join_advertise": (gossip.join_advertise, gossip.join_listen)}
     return {
-        name: at(ip, listen) for name, (told, listen) in pairs.items() if not told and host_of(listen) in WILDCARDS and accepts(listen, ip)
+        name: at(ip, listen)
+        for name, (configured, listen) in pairs.items()
+        if not configured and host_of(listen) in WILDCARDS and accepts(listen, ip)
     }
 
 
 def _checked(gossip: GossipSettings, given: str) -> IPv4Address | IPv6Address:
-    found = f"this host has {_listed(reachable('tcp://[::]:0')) or 'none that others reach'}"
-    other = "a name, or the address of a relay, is set as gossip.advertise"
+    available = f"this host has {_listed(reachable('tcp://[::]:0')) or 'none that others reach'}"
+    advice = "a name, or the address of a relay, is set as gossip.advertise"
     try:
         ip = ip_address(given.strip("[]"))
     except ValueError:
-        raise Misuse(f"--address {given!r} is no IP address without a port: {found}; {other}") from None
+        raise Misuse(f"--address {given!r} is no IP address without a port: {available}; {advice}") from None
     if gossip.advertise is not None:
         if at(ip, gossip.advertise) != gossip.advertise:
             raise Misuse(f"--address {given} differs from the setting gossip.advertise, {gossip.advertise}: leave one of them out")
-    elif not ip.is_loopback and ip not in {each.ip for each in present()}:
-        raise Misuse(f"--address {given} is on no interface that is up: {found}; {other}")
+    elif not ip.is_loopback and ip not in {address.ip for address in present()}:
+        raise Misuse(f"--address {given} is on no interface that is up: {available}; {advice}")
     elif not accepts(gossip.listen, ip):
         raise Misuse(f"--address {given} is not listened at: change the setting gossip.listen, which is {gossip.listen}")
     return ip
 
 
-def _asked(found: list[Address], terminal: Terminal | None) -> IPv4Address | IPv6Address:
+def _asked(addresses: list[Address], terminal: Terminal | None) -> IPv4Address | IPv6Address:
     if terminal is not None:
         click.echo("this host has several addresses:", err=True)
-        answers = {}
-        for number, each in enumerate(found, 1):
-            click.echo(f"  {number}  {_listed([each])}", err=True)
-            answers[str(number)] = answers[str(each.ip)] = each.ip
-        while (answer := terminal.ask(f"at which one do the other nodes reach it? [1-{len(found)}] ")) is not None:
-            if answer in answers:
-                return answers[answer]
-    raise Misuse(f"this host has several addresses: {_listed(found)}; name the one that other nodes reach with --address")
+        choices = {}
+        for number, address in enumerate(addresses, 1):
+            click.echo(f"  {number}  {_listed([address])}", err=True)
+            choices[str(number)] = choices[str(address.ip)] = address.ip
+        while (answer := terminal.ask(f"at which one do the other nodes reach it? [1-{len(addresses)}] ")) is not None:
+            if answer in choices:
+                return choices[answer]
+    raise Misuse(f"this host has several addresses: {_listed(addresses)}; name the one that other nodes reach with --address")
 
 
-def _listed(found: list[Address]) -> str:
-    return ", ".join(f"{each.ip} ({each.interface})" for each in found)
+def _listed(addresses: list[Address]) -> str:
+    return ", ".join(f"{address.ip} ({address.interface})" for address in addresses)

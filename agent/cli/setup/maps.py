@@ -1,4 +1,4 @@
-"""What a new node's agent will do to the maps that its host has, said before it starts."""
+"""A preview of what a new node's agent will do to the host's existing maps, shown before the agent starts."""
 
 import asyncio
 from collections.abc import Iterator
@@ -12,14 +12,14 @@ MOST_NAMED = 8
 
 
 def outlook(settings: MultipathSettings, *, joined: bool) -> Iterator[str]:
-    """Lines for people. A node that has `joined` gets a configuration which it does not know yet; a new cluster has none."""
+    """Yield the lines of the preview. A node that has `joined` will get a configuration it does not know yet. A new cluster has none."""
     client = MultipathdClient(settings.socket, settings.program, ANSWER_SECONDS)
     try:
-        answer = asyncio.run(client.ask('show maps raw format "%w|%n"'))
-    except MultipathdError as fault:
-        yield f"the maps of this host are not known: {fault.message}"
+        reply = asyncio.run(client.ask('show maps raw format "%w|%n"'))
+    except MultipathdError as error:
+        yield f"the maps of this host are not known: {error.message}"
     else:
-        names = sorted(line.partition("|")[2] for line in answer.splitlines() if "|" in line)  # without maps the answer is `ok`
+        names = sorted(line.partition("|")[2] for line in reply.splitlines() if "|" in line)  # the reply is `ok` if there are no maps
         if not names:
             yield "this host has no maps; the agent makes one of each LUN that it sees and that the cluster configures"
             return

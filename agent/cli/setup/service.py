@@ -1,4 +1,4 @@
-"""Starting a new node's agent by systemd, if that is wanted."""
+"""Optional start of a new node's agent through systemd."""
 
 import subprocess
 from os import geteuid
@@ -11,15 +11,15 @@ from store.errors import UnavailableError
 
 COMMAND = "systemctl enable --now pathmesh"
 BOOTED = Path("/run/systemd/system")
-"""It is there if systemd runs the host (sd_booted(3))."""
+"""This directory exists if the host was booted with systemd (sd_booted(3))."""
 OFFER_SECONDS = 20
-"""A script that runs on a terminal does not answer, and must go on."""
+"""Timeout of the prompt. A script that runs on a terminal never answers and must not hang."""
 SYSTEMCTL_SECONDS = 120
-"""More than the unit's TimeoutStartSec."""
+"""Timeout for `systemctl`. It exceeds the unit's TimeoutStartSec."""
 
 
 def hindrance(settings: file.Settings) -> str:
-    """Why the unit cannot be started for this node; empty if it can."""
+    """Return the reason why the unit cannot be started for this node, or an empty string if it can."""
     if settings.source is not None and settings.source.resolve() != file.DEFAULT_PATH.resolve():
         return f"the unit reads {file.DEFAULT_PATH}, not {settings.source}"
     if not BOOTED.is_dir():
@@ -30,7 +30,7 @@ def hindrance(settings: file.Settings) -> str:
 
 
 def offer(settings: file.Settings, terminal: Terminal) -> bool:
-    """Whether a person wants it started. Lines that were typed or pasted ahead are the shell's, and no answer."""
+    """Ask whether to start the unit. Lines that were typed or pasted ahead are meant for the shell and do not count as an answer."""
     if hindrance(settings) or terminal.has_line():
         return False
     answer = terminal.ask(f"run `{COMMAND}` now? [y/N, no after {OFFER_SECONDS} s] ", OFFER_SECONDS)
@@ -38,17 +38,18 @@ def offer(settings: file.Settings, terminal: Terminal) -> bool:
 
 
 def start() -> None:
-    """Enable and start the unit. Raises UnavailableError, also if systemd has skipped it, which it counts as a success."""
-    if why := _failure(COMMAND) or _failure("systemctl is-active pathmesh"):
+    """Enable and start the unit. Raises `UnavailableError` on failure, or if systemd skipped the unit and reported success."""
+    if failure := _failure(COMMAND) or _failure("systemctl is-active pathmesh"):
         hint = f"`systemctl status pathmesh` says why; then: {COMMAND}"
-        raise UnavailableError(f"the node is set up, but its agent does not run: {why}", code=AGENT_UNREACHABLE, hint=hint)
+        raise UnavailableError(f"the node is set up, but its agent does not run: {failure}", code=AGENT_UNREACHABLE, hint=hint)
 
 
 def _failure(command: str) -> str:
+    """Run a command. Return a description of its failure, or an empty string if it succeeded."""
     try:
-        done = subprocess.run(command.split(), stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SYSTEMCTL_SECONDS)
+        result = subprocess.run(command.split(), stdin=subprocess.DEVNULL, capture_output=True, errors="replace", timeout=SYSTEMCTL_SECONDS)
     except OSError as error:
         return f"{command}: {error.strerror}"
     except subprocess.TimeoutExpired:
         return f"{command}: no end within {SYSTEMCTL_SECONDS} s"
-    return f"{command}: {' '.join((done.stderr or done.stdout).split()) or f'status {done.returncode}'}" if done.returncode else ""
+    return f"{command}: {' '.join((result.stderr or result.stdout).split()) or f'status {result.returncode}'}" if result.returncode else ""

@@ -1,4 +1,4 @@
-"""The steps that `init` and `join` share, in their order: all that can be refused comes before anything is written."""
+"""The sequence of steps that `init` and `join` share. All checks that can fail run before anything is written."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -16,22 +16,25 @@ from agent.settings.file import Settings
 
 
 def set_up(
-    console: Console, settings: Settings, make: Callable[[Settings], str], *, token: str | None, address: str | None, start: bool | None
+    console: Console, settings: Settings, create: Callable[[Settings], str], *, token: str | None, address: str | None, start: bool | None
 ) -> None:
-    """Have `make` make the node and say what it is now. `token` is None for a new cluster; with `start` None a person is asked."""
-    if start and (why := service.hindrance(settings)):
-        raise Misuse(f"--start cannot be done: {why}; leave it out, and start the agent yourself")
+    """Create the node by calling `create`, which returns the message to show, and optionally start its agent.
+
+    `token` is None for a new cluster. If `start` is None, the user is asked.
+    """
+    if start and (blocker := service.hindrance(settings)):
+        raise Misuse(f"--start cannot be done: {blocker}; leave it out, and start the agent yourself")
     with opened(input_taken=token is not None) as terminal:
         added: dict[str, Any] = {}
         if address is not None or is_open(settings.gossip):
             from agent.statedir.bootstrap import check_new
 
-            check_new(settings, token)  # nobody is asked in vain
+            check_new(settings, token)  # fail before prompting the user
             added = choose(settings.gossip, address, terminal)
         path = settings.source or file.DEFAULT_PATH
         with adding(path, "gossip", added):
-            made = make(replace(settings, gossip=replace(settings.gossip, **added)))
-        console.say(made if start else f"{made}; now start the agent: {service.COMMAND}")
+            message = create(replace(settings, gossip=replace(settings.gossip, **added)))
+        console.say(message if start else f"{message}; now start the agent: {service.COMMAND}")
         for name, value in added.items():
             console.say(f"written to {path}: gossip.{name} = {value}")
         if not console.quiet:

@@ -1,4 +1,4 @@
-"""Questions to the person who typed the command."""
+"""Interactive prompts on the user's terminal."""
 
 import contextlib
 import os
@@ -10,21 +10,21 @@ from dataclasses import dataclass
 import click
 
 _LINE_BYTES = 4096
-"""No line of a terminal is longer (termios(3))."""
+"""The maximum length of a terminal input line (termios(3))."""
 
 
 @dataclass(frozen=True)
 class Terminal:
-    """Where answers are typed."""
+    """A terminal from which answers are read."""
 
     descriptor: int
 
     def has_line(self, seconds: float | None = 0) -> bool:
-        """Whether a line is there to be read, or comes within this time."""
+        """Return whether a line is ready to be read, waiting up to `seconds` for one."""
         return bool(select.select([self.descriptor], [], [], seconds)[0])
 
     def ask(self, question: str, seconds: float | None = None) -> str | None:
-        """The answer; None if the input ends or the time is over."""
+        """Print a question and return the answer, or None at the end of input or after the timeout."""
         click.echo(question, nl=False, err=True)
         with contextlib.suppress(OSError):
             if self.has_line(seconds) and (line := os.read(self.descriptor, _LINE_BYTES)):
@@ -35,7 +35,10 @@ class Terminal:
 
 @contextlib.contextmanager
 def opened(*, input_taken: bool) -> Iterator[Terminal | None]:
-    """The terminal, None if nobody can be asked. With `input_taken` a pipe on standard input does not mean that nobody is there."""
+    """Yield the user's terminal, or None if the user cannot be prompted.
+
+    With `stdin_used`, standard input may be a pipe that carries data, so /dev/tty is tried instead.
+    """
     if not sys.stderr.isatty():
         yield None
         return
@@ -46,5 +49,5 @@ def opened(*, input_taken: bool) -> Iterator[Terminal | None]:
                 descriptor = os.open("/dev/tty", os.O_RDONLY)
                 cleanup.callback(os.close, descriptor)
             if descriptor is not None and os.tcgetpgrp(descriptor) != os.getpgrp():
-                descriptor = None  # reading would stop a job in the background
+                descriptor = None  # reading would stop a background job
         yield None if descriptor is None else Terminal(descriptor)
