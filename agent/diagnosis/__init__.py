@@ -1,1 +1,1 @@
-"""Decides whether somebody must act, why, and what they should do."""
+"""Health diagnosis: turns the nodes' reports into findings that say whether an admin must act, why, and how."""

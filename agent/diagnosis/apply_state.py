@@ -1,4 +1,4 @@
-"""Judges how the nodes' hosts stand against the configuration. Pure."""
+"""Diagnosis of whether each host has applied the configuration. This module does no I/O."""
 
 from collections.abc import Collection, Mapping
 
@@ -12,26 +12,26 @@ from store.health.matrix import CellState, Expectation, Judged, ShownCell
 
 
 def judge_apply(_id: str, shown: Mapping[str, ShownCell], _expectation: Expectation, excluded: Collection[str]) -> Judged:
-    """The outcomes as they are to be shown; what several nodes say alike is one finding."""
-    found: dict[tuple[Code, Severity, str, str], list[str]] = {}
+    """Diagnose the apply results of all nodes. Identical problems on several nodes become one finding."""
+    nodes_by_problem: dict[tuple[Code, Severity, str, str], list[str]] = {}
     for node, cell in sorted(shown.items()):
         if node in excluded or cell.cell is None or cell.state is CellState.UNKNOWN:
             continue
         detail = cell.cell.read(ApplyDetail)
         if detail.state == ApplyState.NOT_APPLICABLE:
             continue
-        errors = [fault for fault in detail.errors if matters(fault.code)]
+        errors = [error for error in detail.errors if matters(error.code)]
         notes = [note for note in detail.notes if explain(note.code) is not None and matters(note.code)]
         if APPLY_BEHIND in cell.reasons:
-            why = next(iter((*errors, *notes, *detail.notes)), None)
-            errors, notes = [each for each in errors if each is not why], [each for each in notes if each is not why]
-            found.setdefault(_behind(why), []).append(node)
-        for fault in errors:
-            severity = TABLE[MAP_AT_RISK].severity if fault.code == MAP_AT_RISK else Severity.ERROR  # waiting is not a failure
-            found.setdefault((Code(fault.code), severity, fault.message, _hint(fault)), []).append(node)
+            cause = next(iter((*errors, *notes, *detail.notes)), None)
+            errors, notes = [item for item in errors if item is not cause], [item for item in notes if item is not cause]
+            nodes_by_problem.setdefault(_behind(cause), []).append(node)
+        for error in errors:
+            severity = TABLE[MAP_AT_RISK].severity if error.code == MAP_AT_RISK else Severity.ERROR  # waiting is not a failure
+            nodes_by_problem.setdefault((Code(error.code), severity, error.message, _hint(error)), []).append(node)
         for note in notes:
-            found.setdefault((Code(note.code), TABLE[Code(note.code)].severity, note.message, _hint(note)), []).append(node)
-    return Judged(shown, tuple(Finding(*told, About.NODE, (), tuple(nodes)) for told, nodes in found.items()))
+            nodes_by_problem.setdefault((Code(note.code), TABLE[Code(note.code)].severity, note.message, _hint(note)), []).append(node)
+    return Judged(shown, tuple(Finding(*problem, About.NODE, (), tuple(nodes)) for problem, nodes in nodes_by_problem.items()))
 
 
 def _hint(fault: ToldFault) -> str:
@@ -39,7 +39,7 @@ def _hint(fault: ToldFault) -> str:
 
 
 def _behind(why: ToldFault | None) -> tuple[Code, Severity, str, str]:
-    """With what holds it up, where the node says so."""
+    """Return the code, severity, message and hint for a node that is behind, including the cause if the node reports one."""
     entry = TABLE[APPLY_BEHIND]
     if why is None:
         return APPLY_BEHIND, entry.severity, entry.words, entry.hint

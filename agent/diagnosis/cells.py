@@ -1,4 +1,4 @@
-"""What the cells of one resource want somebody to do: one finding for each reason and flag, with the nodes that tell it. Pure."""
+"""Findings from the cells of one resource: one per reason or flag, with the nodes that report it. This module does no I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
@@ -13,11 +13,11 @@ from store.health.matrix import CellState, Expectation, ShownCell
 
 CARRIES = frozenset({CellState.DEGRADED, CellState.FAILED})
 _LACKS = frozenset({CellState.MISSING, CellState.UNKNOWN, CellState.PENDING})
-"""They matter where the resource is expected alone."""
+"""States that are a problem only on nodes where the resource is expected."""
 
 
 def concerned(shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Iterator[tuple[str, ShownCell]]:
-    """The nodes whose cells are not well where that matters, in order."""
+    """Yield each node whose cell is in a state that needs attention, with that cell, sorted by node."""
     for node, cell in sorted(shown.items()):
         if node not in excluded and (cell.state in CARRIES or (node in expectation.nodes and cell.state in _LACKS)):
             yield node, cell
@@ -31,17 +31,17 @@ def cell_findings(
     excluded: Collection[str],
     flags: Mapping[str, Sequence[Code]],
 ) -> dict[Code, Finding]:
-    """By code, worst first. That a node is not heard is told of the node, and not of each thing that it has."""
-    found: dict[Code, list[str]] = {}
+    """Return the findings by code, worst first. An unreachable node is reported once elsewhere, not for each of its resources."""
+    nodes_by_code: dict[Code, list[str]] = {}
     for node, cell in concerned(shown, expectation, excluded):
         for code in cell.reasons:
             if matters(code) and not code.startswith("reporter-") and not _is_cured(code, cell):
-                found.setdefault(code, []).append(node)
+                nodes_by_code.setdefault(code, []).append(node)
     for node, codes in sorted(flags.items()):
         for code in codes if node not in excluded else ():
-            if explain(code) is not None and node not in found.setdefault(code, []):
-                found[code].append(node)
-    return {code: _finding(code, about, name, sorted(found[code]), shown) for code in sorted(found, key=worst_first)}
+            if explain(code) is not None and node not in nodes_by_code.setdefault(code, []):
+                nodes_by_code[code].append(node)
+    return {code: _finding(code, about, name, sorted(nodes_by_code[code]), shown) for code in sorted(nodes_by_code, key=worst_first)}
 
 
 def _is_cured(code: Code, shown: ShownCell) -> bool:
@@ -56,10 +56,10 @@ def _finding(code: Code, about: About, name: str, nodes: Sequence[str], shown: M
     if explain(code) is None:
         hint = "another version says so: its own documents have the code"
         return Finding(code, Severity.WARNING, code, hint, about, (name,), tuple(nodes))
-    found = finding(code, about=about, ids=(name,), nodes=nodes)
-    if about is not About.LUN or not placeholders(found.hint):
-        return found
-    return found._replace(arguments=tuple((node, *item) for node in nodes for item in _arguments(name, shown[node]).items()))
+    result = finding(code, about=about, ids=(name,), nodes=nodes)
+    if about is not About.LUN or not placeholders(result.hint):
+        return result
+    return result._replace(arguments=tuple((node, *item) for node in nodes for item in _arguments(name, shown[node]).items()))
 
 
 def _arguments(wwid: str, shown: ShownCell) -> dict[str, str]:

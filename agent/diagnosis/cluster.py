@@ -1,6 +1,6 @@
-"""Decides whether somebody must act, why, and what they should do: one answer for the whole cluster, from what all nodes tell. Pure.
+"""Cluster-wide diagnosis: the overall state and the list of findings, from the reports of all nodes. This module does no I/O.
 
-What comes in is judged already, row by row, when a row moved. So the answer costs little, however often it is asked for.
+Each row of the health matrix is diagnosed when it changes, so this step only aggregates. It is cheap, however often it runs.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -20,9 +20,9 @@ from store.health.cells import MULTIPATH_APPLY, MULTIPATH_MAP, NVME_SUBSYSTEM, S
 from store.health.matrix import Reporter, RollUp, Row, worst
 
 RESOURCES = (MULTIPATH_MAP, NVME_SUBSYSTEM, STORAGE)
-"""The kinds whose state is the cluster's: what is stored on them, or cannot be."""
+"""The kinds of resource that hold data, and whose states therefore determine the cluster's state."""
 _WITHOUT_DAEMON = frozenset({DISABLED_CMDLINE, MODULE_MISSING})
-"""Why a multipathd cannot run."""
+"""Codes that explain why multipathd cannot run."""
 _GRAVITY = {severity: rank for rank, severity in enumerate(Severity)}
 _SILENT: Mapping[Reporter, Code] = {
     Reporter.OFFLINE: REPORTER_OFFLINE,
@@ -33,11 +33,14 @@ _SILENT: Mapping[Reporter, Code] = {
 
 @dataclass(frozen=True)
 class Evidence:
-    """All that is judged. `rows` are the matrix's by kind and id; `reporters` leaves out the nodes that count nowhere.
+    """All inputs of the diagnosis.
 
-    `notes` are what those nodes tell of themselves; `problems` and `conflicts` are the configuration's. `own` is what the node that is
-    asked finds of itself and of its place in the cluster, `recent` what went wrong there lately: that is told, and worsens nothing.
-    `name_of` gives the name of a LUN for people.
+    `rows` are the rows of the health matrix, by kind and id. `reporters` gives the freshness of each node, and omits nodes that are
+    excluded from the diagnosis. `notes` are what the remaining nodes report about themselves. `problems` and `conflicts` are those
+    of the configuration.
+
+    `own` are the local node's findings about itself and its membership. `recent` are its recent failures, which are reported but do
+    not affect the state. `name_of` returns a LUN's display name.
     """
 
     rows: Mapping[str, Mapping[str, Row]]
@@ -52,9 +55,9 @@ class Evidence:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The cluster's state, and what somebody should act on, worst first; what is alike on several nodes or LUNs is one finding.
+    """The cluster's state and its findings, worst first. The same problem on several nodes or LUNs is one finding.
 
-    `of_agent` are those that the asked node finds of itself.
+    `local_findings` are the local node's findings about itself.
     """
 
     state: RollUp
@@ -63,65 +66,71 @@ class Judgement:
 
 
 def judge(evidence: Evidence) -> Judgement:
-    """The one judgement that all faces tell."""
+    """Diagnose the cluster. All interfaces report this one result."""
     hosts = in_brief([*_silent(evidence.reporters), *_of(evidence, MULTIPATH_APPLY), *_noted(evidence)], evidence.name_of)
     first = [*evidence.own, *_configuration(evidence), *_new(hosts, evidence.own)]
-    resources = in_brief((each for kind in RESOURCES for each in _of(evidence, kind)), evidence.name_of)
-    standing = [*first, *_new(resources, first)]
-    known = {each.code for each in standing}
-    recent = [each for each in evidence.recent if each.code not in known]
-    found = [*standing, *recent]
-    findings = sorted(found, key=lambda each: (_GRAVITY[each.severity], worst_first(each.code)))
-    return Judgement(_state(evidence, standing), tuple(findings), (*evidence.own, *recent))
+    resources = in_brief((item for kind in RESOURCES for item in _of(evidence, kind)), evidence.name_of)
+    active = [*first, *_new(resources, first)]
+    active_codes = {item.code for item in active}
+    recent = [item for item in evidence.recent if item.code not in active_codes]
+    combined = [*active, *recent]
+    findings = sorted(combined, key=lambda item: (_GRAVITY[item.severity], worst_first(item.code)))
+    return Judgement(_state(evidence, active), tuple(findings), (*evidence.own, *recent))
 
 
 def _of(evidence: Evidence, kind: str) -> Iterator[Finding]:
     rows = sorted((row for row in evidence.rows[kind].values() if row.findings), key=lambda row: row.rank)
-    return (each for row in rows for each in row.findings)
+    return (item for row in rows for item in row.findings)
 
 
-def _new(found: Iterable[Finding], told: Iterable[Finding]) -> Iterator[Finding]:
-    """Those that say more than what was told already of the same nodes: a daemon that is down is told once, and not at each LUN."""
-    known = {(each.code, node) for each in told for node in each.nodes}
-    return (each for each in found if not each.nodes or any((each.code, node) not in known for node in each.nodes))
+def _new(findings: Iterable[Finding], told: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the findings that add to those already reported for the same nodes.
+
+    For example, a daemon that is down is reported once, and not again for each LUN.
+    """
+    covered = {(item.code, node) for item in told for node in item.nodes}
+    return (item for item in findings if not item.nodes or any((item.code, node) not in covered for node in item.nodes))
 
 
 def _state(evidence: Evidence, standing: Iterable[Finding]) -> RollUp:
-    """The worst of all that is stored on, and no better than what else stands allows."""
+    """Return the worst state of any resource, or a worse one if an active finding or an unreachable node requires it."""
     states = {row.state for kind in RESOURCES for row in evidence.rows[kind].values()}
-    silent = any(reporter in _SILENT or reporter is Reporter.SUSPECT for reporter in evidence.reporters.values())
-    return worst([*states, *map(_allows, standing), RollUp.UNKNOWN if silent else RollUp.UNUSED])
+    any_unreachable = any(freshness in _SILENT or freshness is Reporter.SUSPECT for freshness in evidence.reporters.values())
+    return worst([*states, *map(_allows, standing), RollUp.UNKNOWN if any_unreachable else RollUp.UNUSED])
 
 
-def _allows(found: Finding) -> RollUp:
-    """How well the cluster is at best while this stands: an error is one, and so is a host that has not what was configured."""
-    if found.severity is Severity.ERROR and (found.code in DAEMON.entries or found.code in _WITHOUT_DAEMON):
-        return RollUp.UNKNOWN  # whoever cannot ask does not know
-    return RollUp.DEGRADED if found.severity is Severity.ERROR or found.code == APPLY_BEHIND else RollUp.UNUSED
+def _allows(problem: Finding) -> RollUp:
+    """Return the best state that the cluster can have with this finding. An error or a host that is behind degrades the cluster."""
+    if problem.severity is Severity.ERROR and (problem.code in DAEMON.entries or problem.code in _WITHOUT_DAEMON):
+        return RollUp.UNKNOWN  # a node that cannot query multipathd does not know its state
+    return RollUp.DEGRADED if problem.severity is Severity.ERROR or problem.code == APPLY_BEHIND else RollUp.UNUSED
 
 
 def _configuration(evidence: Evidence) -> Iterator[Finding]:
     for problem in evidence.problems:
-        about, name = About.CLUSTER, ""
+        subject, name = About.CLUSTER, ""
         for prefix, kind in ((WWID_PREFIX, About.LUN), (STORAGE_PREFIX, About.STORAGE)):
             if problem.key.startswith(prefix):
-                about, name = kind, problem.key.removeprefix(prefix)
-        yield Finding(Code(problem.code), problem.severity, problem.message, problem.hint, about, (name,) if name else ())
+                subject, name = kind, problem.key.removeprefix(prefix)
+        yield Finding(Code(problem.code), problem.severity, problem.message, problem.hint, subject, (name,) if name else ())
     if evidence.conflicts:
         count = len(evidence.conflicts)
-        what = "entry was" if count == 1 else "entries were"
-        message = f"{count} {what} changed on both sides: {listed(sorted(evidence.conflicts), 5)}"
+        noun = "entry was" if count == 1 else "entries were"
+        message = f"{count} {noun} changed on both sides: {listed(sorted(evidence.conflicts), 5)}"
         yield finding(CONFLICTS, message, about=About.CLUSTER)
 
 
 def _silent(reporters: Mapping[str, Reporter]) -> Iterator[Finding]:
-    for node, reporter in sorted(reporters.items()):
-        if reporter in _SILENT:
-            yield finding(_SILENT[reporter], nodes=(node,))
+    for node, freshness in sorted(reporters.items()):
+        if freshness in _SILENT:
+            yield finding(_SILENT[freshness], nodes=(node,))
 
 
 def _noted(evidence: Evidence) -> Iterator[Finding]:
-    """What nodes tell of themselves by code. A node whose host has no multipath and needs none lacks nothing."""
+    """Yield findings for the `code: message` notes that nodes report about themselves.
+
+    A host that neither has nor needs multipath contributes no findings about multipath.
+    """
     for node, notes in sorted(evidence.notes.items()):
         for note in notes:
             code, _, message = note.partition(": ")

@@ -1,4 +1,4 @@
-"""The comparison of what all nodes report about the disk behind one WWID: its identity and its size. Pure.
+"""Comparison of what all nodes report about the disk behind one WWID: its identity and its size. This module does no I/O.
 
 Data stays at risk until a node sees that the risk is over. The last report of a node therefore still counts while its agent or its
 multipathd is down.
@@ -65,7 +65,7 @@ class DiskComparison(NamedTuple):
 
 
 def compare_reports(reports: Mapping[str, DiskReport], excluded: Collection[str]) -> DiskComparison:
-    """Compare the reports of all nodes. The `excluded` nodes are judged on their own and compared with no other node."""
+    """Compare the reports of all nodes. The `excluded` nodes are diagnosed on their own and compared with no other node."""
     confirmations = _confirmations(reports.values())
     merging = {node for node, report in reports.items() if _is_merging(report, confirmations)}
     compared = {node: report for node, report in reports.items() if node not in excluded and node not in merging}
@@ -108,7 +108,7 @@ def _is_merging(report: DiskReport, confirmations: Collection[Confirmation]) -> 
     if not flagged:
         return False
     identity = identity_of([report.disk])
-    confirmed_since = any(identity.serials <= each.serials and identity.products <= each.products for each in confirmations)
+    confirmed_since = any(identity.serials <= entry.serials and identity.products <= entry.products for entry in confirmations)
     return not (identity.serials and confirmed_since)
 
 

@@ -1,4 +1,4 @@
-"""Grouping of findings for people: a problem that several LUNs or nodes share is reported once, with their names. Pure."""
+"""Grouping of findings for display: a problem that several LUNs or nodes share is reported once, with their names."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
@@ -8,7 +8,7 @@ from store.errors import listed
 _NAMED = 3
 _TITLES = {About.LUN: "", About.STORAGE: "storage ", About.SUBSYSTEM: ""}
 _NONE = ("",)
-"""Stands in for the ids or the nodes of a finding that has none."""
+"""Placeholder for the ids or the nodes of a finding that has none."""
 
 _Group = tuple[tuple[str, ...], tuple[str, ...]]
 """Ids and nodes. The problem exists for each of the ids on each of the nodes."""
@@ -16,23 +16,23 @@ _Group = tuple[tuple[str, ...], tuple[str, ...]]
 
 def in_brief(findings: Iterable[Finding], name_of: Callable[[str], str]) -> list[Finding]:
     """Return the findings grouped, in their order. Each message starts with the affected LUNs and nodes, and is true of all of them."""
-    alike: dict[tuple[object, ...], list[Finding]] = {}
-    for each in findings:
-        alike.setdefault((each.code, each.severity, each.message, each.hint, each.about), []).append(each)
-    return [merged for same in alike.values() for merged in _merge(same, name_of)]
+    by_problem: dict[tuple[object, ...], list[Finding]] = {}
+    for finding in findings:
+        by_problem.setdefault((finding.code, finding.severity, finding.message, finding.hint, finding.about), []).append(finding)
+    return [merged for group in by_problem.values() for merged in _merge(group, name_of)]
 
 
 def _merge(findings: Sequence[Finding], name_of: Callable[[str], str]) -> Iterator[Finding]:
     """Merge findings that differ only in their ids and nodes."""
     first = findings[0]
     arguments: dict[str, tuple[tuple[str, str, str], ...]] = {}
-    for each in findings:
-        for name in each.ids[:1]:
-            arguments[name] = arguments.get(name, ()) + each.arguments
+    for finding in findings:
+        for name in finding.ids[:1]:
+            arguments[name] = arguments.get(name, ()) + finding.arguments
     for ids, nodes in _groups(findings):
         title = _TITLES.get(first.about, "") + listed([name_of(name) if first.about is About.LUN else name for name in ids], _NAMED)
-        place = " on ".join(filter(str.strip, (title, listed(nodes, _NAMED))))
-        message = f"{place}: {first.message}" if place else first.message
+        location = " on ".join(filter(str.strip, (title, listed(nodes, _NAMED))))
+        message = f"{location}: {first.message}" if location else first.message
         yield first._replace(message=message, ids=ids, nodes=nodes, arguments=arguments.get(ids[0], ()) if ids else ())
 
 
@@ -44,9 +44,9 @@ def _groups(findings: Sequence[Finding]) -> list[_Group]:
     """
     ids_by_node: dict[str, dict[str, None]] = {}
     nodes_by_id: dict[str, dict[str, None]] = {}
-    for each in findings:
-        for name in each.ids or _NONE:
-            for node in each.nodes or _NONE:
+    for finding in findings:
+        for name in finding.ids or _NONE:
+            for node in finding.nodes or _NONE:
                 ids_by_node.setdefault(node, {})[name] = None
                 nodes_by_id.setdefault(name, {})[node] = None
     by_node = _with_same_members(ids_by_node)

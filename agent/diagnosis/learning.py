@@ -1,4 +1,4 @@
-"""Checks for LUNs whose expected paths are still being learned. Pure.
+"""Checks for LUNs whose baseline of expected paths is still being learned. This module does no I/O.
 
 A node cannot notice a path that was missing from the start. Until it has learned its paths, only a comparison with the current path
 counts of the other nodes can show such a zoning error.

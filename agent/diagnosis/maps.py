@@ -1,6 +1,6 @@
-"""Judges a LUN by what all nodes tell of it: whether it is one disk, of one size, and whether somebody uses it. Pure.
+"""Diagnosis of a LUN from the reports of all nodes: whether they see the same disk and size, and whether the LUN is in use.
 
-The identity of the disk, and the risks to its data, are compared in `agent.diagnosis.disks`.
+The identity of the disk and the risks to its data are compared in `agent.diagnosis.disks`. This module does no I/O.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -51,7 +51,7 @@ class _LastDisk(DiskDetail, frozen=True):
 
 
 class JudgedDetail(DiskDetail, frozen=True):
-    """What of a map's detail is judged."""
+    """The fields of a map's detail that the diagnosis reads."""
 
     allowed: bool | UnsetType = UNSET
     read_only: bool | UnsetType = UNSET
@@ -68,75 +68,79 @@ def _read(cell: CellView) -> JudgedDetail:
 
 @lru_cache(maxsize=16_384)
 def _unpacked(cell: PackedCell) -> JudgedDetail:
-    """Read once: all rows are judged anew when a node comes or goes, and most cells are as they were."""
+    """Decode a cell, with caching. All rows are diagnosed again when a node appears or disappears, but most cells are unchanged."""
     return _alike(msgspec.msgpack.encode(cell.read(JudgedDetail)))
 
 
 @lru_cache(maxsize=4096)
 def _alike(told: bytes) -> JudgedDetail:
-    """What most nodes tell of one LUN is the same, and is kept once."""
+    """Return one shared object per distinct detail. This saves memory, since most nodes report the same detail for a LUN."""
     return msgspec.msgpack.decode(told, type=JudgedDetail)
 
 
 def judge_map(wwid: str, shown: Mapping[str, ShownCell], expectation: Expectation, excluded: Collection[str]) -> Judged:
-    """The LUN as it is to be shown."""
-    told = {node: _read(cell.cell) for node, cell in shown.items() if cell.cell is not None and cell.state in _SEES}
-    used = RollUp.HEALTHY if any(map(_is_used, told.values())) else _lost_use(shown, excluded)
+    """Diagnose one LUN. Return its effective cells, its findings, and a lower bound for the severity of the row's state."""
+    details = {node: _read(cell.cell) for node, cell in shown.items() if cell.cell is not None and cell.state in _SEES}
+    min_state = RollUp.HEALTHY if any(map(_is_used, details.values())) else _lost_use(shown, excluded)
     fewer = fewer_paths_than_peers(shown, expectation, excluded) if any(map(is_learning, shown.values())) else ()
-    if not fewer and _is_well(shown, told):
-        return Judged(shown, (), used)
-    cells = {node: _by_use(cell, told[node]) if node in told else cell for node, cell in shown.items()}
-    heard = {node: each for node, each in told.items() if node not in excluded}
+    if not fewer and _is_well(shown, details):
+        return Judged(shown, (), min_state)
+    cells = {node: _by_use(cell, details[node]) if node in details else cell for node, cell in shown.items()}
+    counted = {node: detail for node, detail in details.items() if node not in excluded}
     reports = disk_reports(shown)
     disks = compare_reports(reports, excluded)
     at_risk = {MERGED_LUNS: disks.merging | disks.apart, LUN_SHRUNK: disks.shrunk}
     unsafe = any(node not in excluded for nodes in at_risk.values() for node in nodes)
-    behind = {} if unsafe else _behind(heard, shown)
-    flags = {node: list(each.flags) for node, each in told.items()}
+    behind = {} if unsafe else _behind(counted, shown)
+    flags = {node: list(detail.flags) for node, detail in details.items()}
     for code, nodes in at_risk.items():
         for node in nodes:
             flags.setdefault(node, []).append(code)
-            cells[node] = _at_risk(cells[node], code, current=node in told)
+            cells[node] = _at_risk(cells[node], code, current=node in details)
     cells.update({node: _worse(cells[node], CellState.DEGRADED, PRODUCT_DIFFERS) for node in disks.renamed})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, SIZES_DIFFER) for node in behind})
     cells.update({node: _worse(cells[node], CellState.DEGRADED, FEWER_THAN_PEERS) for node in fewer})
-    cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(heard, cells)})
+    cells.update({node: _worse(cells[node], CellState.DEGRADED, MAP_READ_ONLY) for node in _read_only(counted, cells)})
     # Older versions report a flapping map as healthy while its paths are up.
     cells.update({node: _worse(cell, CellState.DEGRADED, FLAPPING) for node, cell in cells.items() if _is_up_but_flapping(cell)})
-    found = cell_findings(About.LUN, wwid, cells, expectation, excluded, flags)
+    findings = cell_findings(About.LUN, wwid, cells, expectation, excluded, flags)
     if disks.apart:
-        found[MERGED_LUNS] = _about(
-            found[MERGED_LUNS], f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
+        findings[MERGED_LUNS] = _about(
+            findings[MERGED_LUNS], f"data at risk: its nodes see different disks: {describe_disks(reports, disks.apart)}"
         )
     if disks.renamed:
         message = f"nodes see different product names: {describe_disks(reports, disks.renamed)}"
-        found[PRODUCT_DIFFERS] = _about(found[PRODUCT_DIFFERS], message)
-    if LUN_SHRUNK in found and all(reports[node].disk.accepted_size for node in found[LUN_SHRUNK].nodes):
-        found[LUN_SHRUNK] = _not_resized(found[LUN_SHRUNK], reports)
-    elif LUN_SHRUNK in found and (expectation.stray or {each.allowed for each in told.values()} == {False}):
-        found[LUN_SHRUNK] = found[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
-    if NO_OPTIMIZED in found and expectation.stray:
+        findings[PRODUCT_DIFFERS] = _about(findings[PRODUCT_DIFFERS], message)
+    if LUN_SHRUNK in findings and all(reports[node].disk.accepted_size for node in findings[LUN_SHRUNK].nodes):
+        findings[LUN_SHRUNK] = _not_resized(findings[LUN_SHRUNK], reports)
+    elif LUN_SHRUNK in findings and (expectation.stray or {detail.allowed for detail in details.values()} == {False}):
+        findings[LUN_SHRUNK] = findings[LUN_SHRUNK]._replace(hint=_SHRUNK_AND_NOT_ENABLED)
+    if NO_OPTIMIZED in findings and expectation.stray:
         hint = "Restore the paths to the controller that owns the LUN. Paths can be accepted only for a LUN that is on the allow-list"
-        found[NO_OPTIMIZED] = found[NO_OPTIMIZED]._replace(hint=hint)
+        findings[NO_OPTIMIZED] = findings[NO_OPTIMIZED]._replace(hint=hint)
     if behind:
-        found[SIZES_DIFFER] = _grows(found[SIZES_DIFFER], heard, behind)
-    if IO_HANGS in found and not expectation.nodes:
-        found[IO_HANGS] = _given_up(found[IO_HANGS])
-    if ALL_PATHS_FAILED in found and PATH_FAILED in found and set(found[PATH_FAILED].nodes) <= set(found[ALL_PATHS_FAILED].nodes):
-        del found[PATH_FAILED]  # it is said already
-    return Judged(cells, tuple(_with_path_names(found.values(), told)), RollUp.FAILED if unsafe else used)
+        findings[SIZES_DIFFER] = _grows(findings[SIZES_DIFFER], counted, behind)
+    if IO_HANGS in findings and not expectation.nodes:
+        findings[IO_HANGS] = _given_up(findings[IO_HANGS])
+    if (
+        ALL_PATHS_FAILED in findings
+        and PATH_FAILED in findings
+        and set(findings[PATH_FAILED].nodes) <= set(findings[ALL_PATHS_FAILED].nodes)
+    ):
+        del findings[PATH_FAILED]  # implied by ALL_PATHS_FAILED
+    return Judged(cells, tuple(_with_path_names(findings.values(), details)), RollUp.FAILED if unsafe else min_state)
 
 
 def disk_reports(shown: Mapping[str, ShownCell]) -> dict[str, DiskReport]:
     """Return what each member reports about the disk, or reported last if it cannot see the map now."""
     reports = {}
-    for node, each in shown.items():
-        if each.cell is None or REPORTER_LEFT in each.reasons:
+    for node, effective in shown.items():
+        if effective.cell is None or REPORTER_LEFT in effective.reasons:
             continue
-        detail = _read(each.cell)
+        detail = _read(effective.cell)
         last = detail.last or _LastDisk()
-        risks = AT_RISK.intersection((*each.cell.reasons, *detail.flags, *last.reasons, *last.flags))
-        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, each.state in _SEES)
+        risks = AT_RISK.intersection((*effective.cell.reasons, *detail.flags, *last.reasons, *last.flags))
+        reports[node] = DiskReport(last if last.serials or last.product else detail, risks, effective.state in _SEES)
     return reports
 
 
@@ -147,12 +151,12 @@ def _at_risk(cell: ShownCell, code: Code, *, current: bool) -> ShownCell:
     return _worse(cell, CellState.FAILED, code) if current else ShownCell(cell.state, (*cell.reasons, code), cell.cell)
 
 
-def _not_resized(found: Finding, reports: Mapping[str, DiskReport]) -> Finding:
+def _not_resized(finding: Finding, reports: Mapping[str, DiskReport]) -> Finding:
     """Return the finding for maps that are still larger than the size that an admin has accepted."""
-    size = size_words(reports[found.nodes[0]].disk.accepted_size)
+    size = size_words(reports[finding.nodes[0]].disk.accepted_size)
     message = f"data at risk: the map is larger than the LUN's accepted size of {size}"
     hint = "Rescan all paths of the LUN on NODE, then run `multipathd resize map MAP`"
-    return _about(found, message, hint)
+    return _about(finding, message, hint)
 
 
 def _is_up_but_flapping(cell: ShownCell) -> bool:
@@ -184,13 +188,13 @@ def _is_used(told: JudgedDetail) -> bool:
 
 
 def _lost_use(shown: Mapping[str, ShownCell], excluded: Collection[str]) -> RollUp:
-    """How a LUN reads at least of which nobody knows who uses it now: somebody did where it cannot be looked."""
-    lost = (cell.cell for node, cell in shown.items() if cell.state is CellState.UNKNOWN and node not in excluded)
-    return RollUp.UNKNOWN if any(cell is not None and _is_used(_read(cell)) for cell in lost) else RollUp.UNUSED
+    """Return the minimum state of a LUN with no known user: unknown if it was last in use on a node that cannot be checked now."""
+    last_cells = (cell.cell for node, cell in shown.items() if cell.state is CellState.UNKNOWN and node not in excluded)
+    return RollUp.UNKNOWN if any(cell is not None and _is_used(_read(cell)) for cell in last_cells) else RollUp.UNUSED
 
 
 def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -> bool:
-    """Whether all nodes are well and tell the same disk, as of most LUNs: then there is nothing to judge."""
+    """Return whether all nodes are healthy and report the same disk. This is true of most LUNs, which need no further checks."""
     if (
         not told
         or len(told) < len(shown)
@@ -200,29 +204,32 @@ def _is_well(shown: Mapping[str, ShownCell], told: Mapping[str, JudgedDetail]) -
     first = next(iter(told.values()))
     return (
         not any(
-            each.flags or each.read_only != first.read_only or each.size_bytes != first.size_bytes or not each.describes_same_disk(first)
-            for each in told.values()
+            other.flags
+            or other.read_only != first.read_only
+            or other.size_bytes != first.size_bytes
+            or not other.describes_same_disk(first)
+            for other in told.values()
         )
         and len(first.serials) < 2
     )
 
 
 def _by_use(cell: ShownCell, told: JudgedDetail) -> ShownCell:
-    """A map that is not configured, or not for this node, is as well as its paths are if somebody uses it.
+    """Return the cell of an unexpected map (not configured, or not for this node) with the state of its paths, if the map is in use.
 
-    One that is dead counts unless it is known that nobody does.
+    A failed map counts as failed unless it is known to be unused.
     """
     if cell.state is not CellState.UNEXPECTED or told.health is UNSET:
         return cell
     health = read_state(told.health)
-    nobody = told.used_by is not UNSET and not told.used_by
-    if (health is CellState.FAILED and (IO_HANGS in told.flags or not nobody)) or (health in CARRIES and _is_used(told)):
+    unused = told.used_by is not UNSET and not told.used_by
+    if (health is CellState.FAILED and (IO_HANGS in told.flags or not unused)) or (health in CARRIES and _is_used(told)):
         return ShownCell(health, cell.reasons, cell.cell)
     return cell
 
 
 def _worse(cell: ShownCell, state: CellState, why: Code) -> ShownCell:
-    """The cell at this state at least, for this reason first."""
+    """Return the cell with at least this severity and with `reason` as its first reason."""
     worst = cell.state if cell.state is CellState.FAILED else state
     return ShownCell(worst, tuple(dict.fromkeys((why, *cell.reasons))), cell.cell)
 
@@ -237,34 +244,36 @@ def _read_only(heard: Mapping[str, JudgedDetail], cells: Mapping[str, ShownCell]
 
 
 def _behind(heard: Mapping[str, JudgedDetail], shown: Mapping[str, ShownCell]) -> dict[str, int]:
-    """The nodes that see less of it than others do, with the size that they see; not those that say themselves what they have to do."""
-    sizes = {node: each.size_bytes for node, each in heard.items() if each.size_bytes}
-    most = max(sizes.values(), default=0)
-    return {node: size for node, size in sizes.items() if size < most and _KNOW_IT.isdisjoint(shown[node].reasons)}
+    """Return the nodes that see a smaller size than other nodes, with that size. Nodes that report a size problem themselves are
+    omitted.
+    """
+    sizes = {node: detail.size_bytes for node, detail in heard.items() if detail.size_bytes}
+    largest = max(sizes.values(), default=0)
+    return {node: size for node, size in sizes.items() if size < largest and _KNOW_IT.isdisjoint(shown[node].reasons)}
 
 
-def _grows(found: Finding, heard: Mapping[str, JudgedDetail], behind: Mapping[str, int]) -> Finding:
-    most = max(each.size_bytes or 0 for each in heard.values())
-    ahead = sorted(node for node, each in heard.items() if each.size_bytes == most)
-    seen = [f"{node} sees {size_words(size)}" for node, size in sorted(behind.items())][:4]
-    return _about(found, f"nodes see different sizes: {', '.join(seen)}, {', '.join(ahead[:4])} {size_words(most)}")
+def _grows(finding: Finding, heard: Mapping[str, JudgedDetail], behind: Mapping[str, int]) -> Finding:
+    largest = max(detail.size_bytes or 0 for detail in heard.values())
+    ahead = sorted(node for node, detail in heard.items() if detail.size_bytes == largest)
+    smaller = [f"{node} sees {size_words(size)}" for node, size in sorted(behind.items())][:4]
+    return _about(finding, f"nodes see different sizes: {', '.join(smaller)}, {', '.join(ahead[:4])} {size_words(largest)}")
 
 
-def _given_up(found: Finding) -> Finding:
-    """How a map ends that nobody wants any more, and whose users wait."""
+def _given_up(finding: Finding) -> Finding:
+    """Return the finding with a hint on how to remove a map that is no longer wanted but still has queued I/O."""
     hint = (
         "Restore a path. If the disk is gone permanently, run `multipathd disablequeueing map MAP` on NODE (the queued I/O is lost), "
         "stop the processes that use the map, then run `multipath -f MAP`"
     )
-    return _about(found, found.message, hint)
+    return _about(finding, finding.message, hint)
 
 
-def _about(found: Finding, message: str, hint: str = "") -> Finding:
-    return found._replace(message=message, hint=hint or found.hint)
+def _about(finding: Finding, message: str, hint: str = "") -> Finding:
+    return finding._replace(message=message, hint=hint or finding.hint)
 
 
 def size_words(size: int) -> str:
-    """A size as exact as people need it to see a difference."""
+    """Format a size with two decimals, so that small differences are visible."""
     value, unit = float(size), "B"
     for unit in ("B", "KiB", "MiB", "GiB", "TiB", "PiB"):
         if value < 1024 or unit == "PiB":

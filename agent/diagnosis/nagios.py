@@ -1,4 +1,4 @@
-"""The judgement as monitoring systems want it: one of four statuses, one line, some numbers. Pure."""
+"""The diagnosis in the form of a Nagios plugin result: a status, a summary line and performance data. This module does no I/O."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -33,7 +33,7 @@ class Status(IntEnum):
 
 
 class Verdict(NamedTuple):
-    """`summary` says why; `values` are counts by name."""
+    """The result of a check. `summary` explains the status, and `values` are counts by name."""
 
     status: Status
     summary: str
@@ -51,7 +51,7 @@ class _Ailing(NamedTuple):
         groups: dict[_Condition, list[str]] = {}
         for _, usable, node in self.nodes:
             counts = path_counts(self.row.nodes[node])
-            codes = tuple(each.code for each in self.row.findings if node in each.nodes and each.severity is not Severity.INFO)
+            codes = tuple(finding.code for finding in self.row.findings if node in finding.nodes and finding.severity is not Severity.INFO)
             groups.setdefault(_Condition(usable, max(counts["expected"] or 0, counts["visible"]), codes), []).append(node)
         return groups
 
@@ -65,39 +65,42 @@ class _Condition(NamedTuple):
 
 
 def standing(evidence: Evidence) -> Judgement:
-    """The judgement without what went wrong lately, which worsens nothing."""
+    """Diagnose the cluster without the recent failures, which do not affect the status."""
     return judge(replace(evidence, recent=()) if evidence.recent else evidence)
 
 
-def status_of(judged: Judgement) -> Status:
-    """What is not known hides no fault of a LUN, and is never OK."""
-    severities = {each.severity for each in judged.findings}
-    if Severity.ERROR in severities or judged.state in (RollUp.PARTIAL, RollUp.FAILED):
+def status_of(diagnosis: Judgement) -> Status:
+    """Return the plugin status for a diagnosis. An unknown state never hides an error, and is never OK."""
+    severities = {finding.severity for finding in diagnosis.findings}
+    if Severity.ERROR in severities or diagnosis.state in (RollUp.PARTIAL, RollUp.FAILED):
         return Status.CRITICAL
-    if judged.state in _NOT_KNOWN:
+    if diagnosis.state in _NOT_KNOWN:
         return Status.UNKNOWN
-    return Status.WARNING if Severity.WARNING in severities or judged.state is RollUp.DEGRADED else Status.OK
+    return Status.WARNING if Severity.WARNING in severities or diagnosis.state is RollUp.DEGRADED else Status.OK
 
 
 def verdict(evidence: Evidence) -> Verdict:
-    """The LUNs with the fewest usable paths are named first, then what else was found. A last path is named at every status."""
-    judged = standing(evidence)
+    """Check the cluster. The summary lists the LUNs with the fewest usable paths first, then the other findings.
+
+    LUNs with only one path left are listed whatever the status.
+    """
+    diagnosis = standing(evidence)
     rows = [row for kind in WITH_PATHS for row in evidence.rows[kind].values()]
     paths = {row.id: _paths(row, evidence) for row in rows}
-    values = _values(evidence, judged, rows, [usable for nodes in paths.values() for usable in nodes.values()])
-    status = status_of(judged)
-    said = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, judged, rows)]
+    values = _values(evidence, diagnosis, rows, [usable for nodes in paths.values() for usable in nodes.values()])
+    status = status_of(diagnosis)
+    parts = _well(evidence, rows, values) if status is Status.OK else [*_faults(evidence, diagnosis, rows)]
     if last := [f"{evidence.name_of(row.id)} on {where}" for row in rows if (where := _on_last_path(row, paths[row.id]))]:
-        said.append(f"{LAST_PATH}: {listed(last, _NAMED)}")
+        parts.append(f"{LAST_PATH}: {listed(last, _NAMED)}")
     if learning := [evidence.name_of(row.id) for row in rows if any(is_learning(row.nodes[node]) for node in paths[row.id])]:
-        said.append(f"expected paths not learned yet: {learning[0] if len(learning) == 1 else f'{len(learning)} LUNs'}")
+        parts.append(f"expected paths not learned yet: {learning[0] if len(learning) == 1 else f'{len(learning)} LUNs'}")
     if evidence.recent:
-        said.append(f"lately: {listed([each.code for each in evidence.recent], _NAMED)}")
-    return Verdict(status, "; ".join(said), values)
+        parts.append(f"lately: {listed([finding.code for finding in evidence.recent], _NAMED)}")
+    return Verdict(status, "; ".join(parts), values)
 
 
 def lun_verdict(row: Row, evidence: Evidence) -> Verdict:
-    """The same of one LUN. That nobody needs it does not make one OK that is nowhere."""
+    """Check one LUN. An unused LUN is not OK if no node has a usable path to it."""
     status, summary, values = verdict(evidence)
     if status is Status.OK and not any(usable_paths(row.nodes[node]) for node in evidence.reporters):
         status, summary = Status.UNKNOWN, f"{evidence.name_of(row.id)}: not in use, and no usable path is known"
@@ -105,27 +108,27 @@ def lun_verdict(row: Row, evidence: Evidence) -> Verdict:
 
 
 def _paths(row: Row, evidence: Evidence) -> dict[str, int]:
-    """The usable paths by node, where they matter and are known."""
+    """Return the number of usable paths by node, for the nodes where it is relevant and known."""
     return {
         node: usable
-        for node, shown in row.nodes.items()
-        if node in evidence.reporters and _needed(row, node) and (usable := usable_paths(shown)) is not None
+        for node, cell in row.nodes.items()
+        if node in evidence.reporters and _needed(row, node) and (usable := usable_paths(cell)) is not None
     }
 
 
 def _on_last_path(row: Row, paths: dict[str, int]) -> str:
-    """Where the LUN works by a single path; empty if nowhere."""
+    """Return a short list of the nodes that have only one usable path to the LUN, or an empty string."""
     nodes = [node for node, usable in paths.items() if is_last_path(row.nodes[node].state, usable)]
     return listed(sorted(nodes), 1) if nodes else ""
 
 
-def _values(evidence: Evidence, judged: Judgement, rows: Sequence[Row], paths: Sequence[int]) -> dict[str, int]:
-    states, severities = Counter(row.state for row in rows), Counter(each.severity for each in judged.findings)
+def _values(evidence: Evidence, diagnosis: Judgement, rows: Sequence[Row], paths: Sequence[int]) -> dict[str, int]:
+    states, severities = Counter(row.state for row in rows), Counter(finding.severity for finding in diagnosis.findings)
     return {
         "luns": len(rows),
         **{f"luns_{state}": states[state] for state in (RollUp.DEGRADED, RollUp.PARTIAL, RollUp.FAILED, RollUp.UNKNOWN)},
         "nodes": len(evidence.reporters),
-        "nodes_silent": sum(reporter is not Reporter.FRESH for reporter in evidence.reporters.values()),
+        "nodes_silent": sum(freshness is not Reporter.FRESH for freshness in evidence.reporters.values()),
         "errors": severities[Severity.ERROR],
         "warnings": severities[Severity.WARNING],
         **({"paths_min": min(paths)} if paths else {}),
@@ -133,46 +136,46 @@ def _values(evidence: Evidence, judged: Judgement, rows: Sequence[Row], paths: S
 
 
 def _needed(row: Row, node: str) -> bool:
-    """Whether it matters how many paths the node has to it."""
-    spare = row.nodes[node].state in (CellState.MISSING, CellState.UNEXPECTED)
-    return not spare or any(node in each.nodes for each in row.findings)
+    """Return whether the node's path count for this LUN is relevant."""
+    optional = row.nodes[node].state in (CellState.MISSING, CellState.UNEXPECTED)
+    return not optional or any(node in finding.nodes for finding in row.findings)
 
 
 def _well(evidence: Evidence, rows: Sequence[Row], values: dict[str, int]) -> list[str]:
     used = [row for row in rows if row.state is not RollUp.UNUSED]
     if not used:
         return [f"{evidence.name_of(rows[0].id)} is not in use" if len(rows) == 1 else "no LUN is in use"]
-    what = evidence.name_of(used[0].id) if len(used) == 1 else f"{len(used)} LUNs"
+    subject = evidence.name_of(used[0].id) if len(used) == 1 else f"{len(used)} LUNs"
     where = next(iter(evidence.reporters)) if values["nodes"] == 1 else f"{values['nodes']} nodes"
-    return [f"{what} healthy on {where}"]
+    return [f"{subject} healthy on {where}"]
 
 
-def _faults(evidence: Evidence, judged: Judgement, rows: Sequence[Row]) -> Iterator[str]:
-    ailing = sorted(filter(None, map(_ailing, rows)), key=lambda each: (*each.nodes[0][:2], each.row.id))
-    yield from (_lun_words(each, evidence.name_of(each.row.id)) for each in ailing[:_NAMED])
-    if len(ailing) > _NAMED:
-        yield f"and {len(ailing) - _NAMED} more"
-    told = {code for each in ailing[:_NAMED] for condition in [*each.conditions()][:_CONDITIONS] for code in condition.codes}
-    rest = [each for each in judged.findings if each.severity is not Severity.INFO and each.code not in told]
-    yield from (f"{each.message[:_MESSAGE_CHARACTERS]} ({each.code})" for each in rest[:_NAMED])
+def _faults(evidence: Evidence, diagnosis: Judgement, rows: Sequence[Row]) -> Iterator[str]:
+    affected = sorted(filter(None, map(_ailing, rows)), key=lambda lun: (*lun.nodes[0][:2], lun.row.id))
+    yield from (_lun_words(lun, evidence.name_of(lun.row.id)) for lun in affected[:_NAMED])
+    if len(affected) > _NAMED:
+        yield f"and {len(affected) - _NAMED} more"
+    covered = {code for lun in affected[:_NAMED] for condition in [*lun.conditions()][:_CONDITIONS] for code in condition.codes}
+    rest = [item for item in diagnosis.findings if item.severity is not Severity.INFO and item.code not in covered]
+    yield from (f"{item.message[:_MESSAGE_CHARACTERS]} ({item.code})" for item in rest[:_NAMED])
     if len(rest) > _NAMED:
         yield f"and {len(rest) - _NAMED} more: see pathmesh status"
-    if suspect := [name for name, reporter in evidence.reporters.items() if reporter is Reporter.SUSPECT]:
+    if suspect := [name for name, freshness in evidence.reporters.items() if freshness is Reporter.SUSPECT]:
         yield f"no answer from {listed(suspect, _NAMED)}"
-    elif not ailing and not rest:
-        unwell = [evidence.name_of(row.id) for kind in RESOURCES for row in evidence.rows[kind].values() if row.state is judged.state]
-        yield f"{'down on some nodes' if judged.state is RollUp.PARTIAL else judged.state}: {listed(unwell, _NAMED)}"
+    elif not affected and not rest:
+        names = [evidence.name_of(row.id) for kind in RESOURCES for row in evidence.rows[kind].values() if row.state is diagnosis.state]
+        yield f"{'down on some nodes' if diagnosis.state is RollUp.PARTIAL else diagnosis.state}: {listed(names, _NAMED)}"
 
 
 def _ailing(row: Row) -> _Ailing | None:
-    known = ailing_nodes(row)
-    return _Ailing(known, row) if known else None
+    nodes = ailing_nodes(row)
+    return _Ailing(nodes, row) if nodes else None
 
 
-def _lun_words(ailing: _Ailing, name: str) -> str:
+def _lun_words(lun: _Ailing, name: str) -> str:
     """Describe a LUN's worst conditions. Nodes are named together only if the same is true of each of them."""
-    groups = list(ailing.conditions().items())
-    parts = [_condition_words(ailing.row, condition, nodes) for condition, nodes in groups[:_CONDITIONS]]
+    groups = list(lun.conditions().items())
+    parts = [_condition_words(lun.row, condition, nodes) for condition, nodes in groups[:_CONDITIONS]]
     if others := sum(len(nodes) for _, nodes in groups[_CONDITIONS:]):
         parts.append(f"other problems on {others} more")
     return f"{name} {', and '.join(parts)}"
@@ -183,7 +186,7 @@ def _condition_words(row: Row, condition: _Condition, nodes: Sequence[str]) -> s
     detail = cell.read(MapDetail) if cell is not None else MapDetail()
     down = [*(path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id), *detail.missing_paths]
     paths = f"{condition.usable} of {condition.total} paths" if condition.total else "no path"
-    words = f"on {listed(nodes, 1)}: {paths} ({', '.join(condition.codes)})"
+    text = f"on {listed(nodes, 1)}: {paths} ({', '.join(condition.codes)})"
     where = "" if len(nodes) == 1 else f" on {nodes[0]}"
-    named = (("down", down), ("flapping", detail.flapping_paths or ()))
-    return words + "".join(f", {label}{where}: {listed(ids, 1)}" for label, ids in named if ids)
+    labelled = (("down", down), ("flapping", detail.flapping_paths or ()))
+    return text + "".join(f", {label}{where}: {listed(ids, 1)}" for label, ids in labelled if ids)

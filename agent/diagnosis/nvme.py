@@ -1,4 +1,4 @@
-"""Judges a native NVMe subsystem: every node that tells of it should have it. Pure."""
+"""Diagnosis of a native NVMe subsystem, which is expected on every node that reports it. This module does no I/O."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
@@ -22,11 +22,11 @@ _Text = tuple[str, str]
 
 
 def judge_subsystem(nqn: str, shown: Mapping[str, ShownCell], _expectation: Expectation, excluded: Collection[str]) -> Judged:
-    """The subsystem as it is to be shown. Nobody configures one, so what is expected of it is what its nodes had."""
+    """Diagnose one subsystem. Subsystems are not configured, so the expected nodes are those that have reported it."""
     expectation = Expectation(frozenset(shown), wanted=True)
     details = {node: cell.cell.read(SubsystemDetail) for node, cell in shown.items() if cell.cell is not None}
-    found = cell_findings(About.SUBSYSTEM, nqn, shown, expectation, excluded, {node: each.flags for node, each in details.items()})
-    findings = tuple(each for finding in found.values() for each in _specific(finding, details))
+    by_code = cell_findings(About.SUBSYSTEM, nqn, shown, expectation, excluded, {node: detail.flags for node, detail in details.items()})
+    findings = tuple(specific for finding in by_code.values() for specific in _specific(finding, details))
     counted = {node: cell.state for node, cell in shown.items() if node not in excluded}
     return Judged(shown, findings, roll_up(counted, expectation))
 
@@ -34,11 +34,11 @@ def judge_subsystem(nqn: str, shown: Mapping[str, ShownCell], _expectation: Expe
 def affected_namespaces(code: Code, detail: SubsystemDetail) -> frozenset[str]:
     """Return the WWIDs of the namespaces that have this problem. The set is empty for a problem of the controllers."""
     if code == NAMESPACE_LOST:
-        return frozenset(each.wwid for each in detail.lost_namespaces or ())
+        return frozenset(namespace.wwid for namespace in detail.lost_namespaces or ())
     if code == ANA_INACCESSIBLE:
-        return frozenset(each.wwid for each in _inaccessible_namespaces(detail))
+        return frozenset(namespace.wwid for namespace in _inaccessible_namespaces(detail))
     if code == ALL_PATHS_FAILED:
-        return frozenset(each.wwid for each in detail.namespaces or () if each.state == CellState.FAILED)
+        return frozenset(namespace.wwid for namespace in detail.namespaces or () if namespace.state == CellState.FAILED)
     return frozenset()
 
 
@@ -56,37 +56,37 @@ def _specific(finding: Finding, details: Mapping[str, SubsystemDetail]) -> Itera
 
 
 def _lost_controllers(detail: SubsystemDetail, words: str) -> _Text:
-    names = sorted({*detail.missing_paths, *(each.id for each in detail.path_list if each.cls in _LOST)})
+    names = sorted({*detail.missing_paths, *(path.id for path in detail.path_list if path.cls in _LOST)})
     return _with_names(words, names), _controller_hint(detail)
 
 
 def _controller_hint(detail: SubsystemDetail) -> str:
-    """Recommend `lun accept` only where it helps: it gives up controllers that are gone, and is refused if all remaining ones fail."""
+    """Recommend `lun accept` only where it helps: it stops expecting lost controllers, and is refused if all remaining ones fail."""
     acceptable = detail.missing_paths and (detail.paths["usable"] or not detail.path_list)
     return advice(CONTROLLER_LOST) if acceptable else _RECONNECT
 
 
 def _lost_namespaces(detail: SubsystemDetail, words: str) -> _Text:
-    names = [f"{each.nsid} ({each.wwid})" for each in detail.lost_namespaces or ()]
+    names = [f"{namespace.nsid} ({namespace.wwid})" for namespace in detail.lost_namespaces or ()]
     hint = advice(NAMESPACE_LOST) if detail.paths["usable"] else advice(CONTROLLER_LOST) if not detail.path_list else _RECONNECT
     return _with_names(words, names, detail.lost_namespace_count or 0), hint
 
 
 def _inaccessible_namespaces(detail: SubsystemDetail) -> list[ListedNamespace]:
-    live = {each.id for each in detail.path_list if each.state == "live"}
+    live = {path.id for path in detail.path_list if path.state == "live"}
 
     def affected(namespace: ListedNamespace) -> bool:
         states = {state for controller, state in namespace.paths.items() if controller in live}
         return bool(namespace.missing_paths or states - {"optimized", "non-optimized", "none"})
 
-    return [each for each in detail.namespaces or () if affected(each)]
+    return [namespace for namespace in detail.namespaces or () if affected(namespace)]
 
 
 def _inaccessible(detail: SubsystemDetail, words: str) -> _Text:
     namespaces = _inaccessible_namespaces(detail)
-    detached = any(each.missing_paths for each in namespaces)
+    detached = any(namespace.missing_paths for namespace in namespaces)
     accept = ". If it was detached on purpose, run `pathmesh lun accept LUN --node NODE`" if detached else ""
-    return _with_names(words, [f"{each.nsid} ({each.wwid})" for each in namespaces]), _CHECK_ARRAY + accept
+    return _with_names(words, [f"{namespace.nsid} ({namespace.wwid})" for namespace in namespaces]), _CHECK_ARRAY + accept
 
 
 def _no_path(detail: SubsystemDetail, words: str) -> _Text:
@@ -95,7 +95,7 @@ def _no_path(detail: SubsystemDetail, words: str) -> _Text:
     return _with_names("a namespace has no usable path", _failed_namespaces(detail)), _remedy(detail)
 
 
-def _waiting_io(detail: SubsystemDetail, _words: str) -> _Text:
+def _waiting_io(detail: SubsystemDetail, _message: str) -> _Text:
     if not detail.paths["usable"]:
         return "I/O waits because no controller is live", _RECONNECT + _WAITING
     return _with_names("I/O waits for a path to a namespace", _failed_namespaces(detail)), _remedy(detail)
@@ -110,7 +110,7 @@ def _remedy(detail: SubsystemDetail) -> str:
 
 
 def _failed_namespaces(detail: SubsystemDetail) -> list[str]:
-    return [f"{each.nsid} ({each.wwid})" for each in detail.namespaces or () if each.state == CellState.FAILED]
+    return [f"{item.nsid} ({item.wwid})" for item in detail.namespaces or () if item.state == CellState.FAILED]
 
 
 def _with_names(words: str, names: Sequence[str], total: int = 0) -> str:

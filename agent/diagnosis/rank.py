@@ -1,6 +1,6 @@
-"""The one order of LUNs in table, check and alert: what is down, then the fewest usable paths. Pure.
+"""The sort order of LUNs that tables, checks and alerts share: LUNs that are down first, then those with the fewest usable paths.
 
-It imports nothing: a plain `pathmesh status` loads it.
+This module has no imports, because the fast path of `pathmesh status` loads it.
 """
 
 LAST_PATH = "one path left"
@@ -9,12 +9,12 @@ PLENTY = float("inf")
 
 
 def paths_rank(state: object, usable: object) -> float:
-    """Where a cell stands, the lowest first. Its usable paths count where they are a worry: two of two are none."""
+    """Return a cell's sort rank, lowest first. The path count matters only if the cell is degraded or has a single path."""
     if state in ("failed", "missing"):
         return DOWN
     return usable if isinstance(usable, int) and (state == "degraded" or (state == "healthy" and usable == 1)) else PLENTY
 
 
 def is_last_path(state: object, usable: object) -> bool:
-    """Whether a map works by a single path, be that accepted or not."""
+    """Return whether a map has exactly one usable path, whether or not an admin has accepted that."""
     return paths_rank(state, usable) == 1

@@ -1,4 +1,4 @@
-"""How many usable paths are left, by which LUNs are ranked. Pure."""
+"""Counts of usable paths, and the ranking of LUNs by them. This module does no I/O."""
 
 import msgspec
 
@@ -10,7 +10,7 @@ from store.health.detail import Detail
 from store.health.matrix import CellState, Row, ShownCell
 
 WITH_PATHS = (MULTIPATH_MAP, NVME_SUBSYSTEM)
-"""The kinds whose cells count paths."""
+"""The kinds of cell that contain path counts."""
 _HAS_MAP = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED, CellState.FAILED})
 
 
@@ -24,20 +24,20 @@ def path_counts(shown: ShownCell) -> PathCounts:
 
 
 def usable_paths(shown: ShownCell) -> int | None:
-    """How many the node has; None where nobody knows."""
+    """Return the node's number of usable paths, or None if it is unknown."""
     if shown.cell is not None and shown.state in _HAS_MAP:
         return path_counts(shown)["usable"]
     return 0 if shown.state is CellState.MISSING else None
 
 
 def ailing_nodes(row: Row) -> list[tuple[float, int, str]]:
-    """The rank, the usable paths and the name of each node on which somebody should act, worst first."""
-    nodes = {node for each in row.findings if each.severity is not Severity.INFO for node in each.nodes if node in row.nodes}
-    known = ((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
-    return sorted((paths_rank(row.nodes[node].state, usable), usable, node) for usable, node in known)
+    """Return the rank, the usable paths and the name of each node that needs attention, worst first."""
+    nodes = {node for finding in row.findings if finding.severity is not Severity.INFO for node in finding.nodes if node in row.nodes}
+    counts = ((usable, node) for node in nodes if (usable := usable_paths(row.nodes[node])) is not None)
+    return sorted((paths_rank(row.nodes[node].state, usable), usable, node) for usable, node in counts)
 
 
 def ranked(row: Row) -> Row:
-    """The row with its rank, if its kind has one."""
-    ailing = ailing_nodes(row) if row.findings and row.kind in WITH_PATHS else ()
-    return msgspec.structs.replace(row, rank=ailing[0][0]) if ailing else row
+    """Return the row with its rank set, if rows of its kind are ranked."""
+    affected = ailing_nodes(row) if row.findings and row.kind in WITH_PATHS else ()
+    return msgspec.structs.replace(row, rank=affected[0][0]) if affected else row

@@ -1,4 +1,4 @@
-"""The rows of the matrix, judged: nobody reads a state that is not. Pure."""
+"""Construction of diagnosed matrix rows, so that no reader sees a state before diagnosis. This module does no I/O."""
 
 from collections.abc import Iterable, Mapping
 
@@ -16,13 +16,13 @@ JUDGES: Mapping[str, Judge] = {
     NVME_SUBSYSTEM: judge_subsystem,
     STORAGE: judge_storage,
 }
-"""Who judges each kind, in the order of the matrix."""
+"""The diagnosis function for each kind, in the order of the matrix."""
 _CONFIGURED = frozenset({MULTIPATH_MAP, STORAGE})
-"""The kinds of which nobody should carry what is not configured."""
+"""The kinds for which a resource that is not configured should not be present on any node."""
 
 
 def judged_rows(kind: str, sources: Sources, expectations: Mapping[str, Expectation], *, ids: Iterable[str] | None = None) -> list[Row]:
-    """The rows of one kind: of all ids that are expected or reported, or of `ids` alone."""
-    nothing = Expectation(stray=kind in _CONFIGURED)
-    rows = build_rows(kind, sources, expectations, ids=ids, judge=JUDGES[kind], nothing=nothing)
+    """Return the diagnosed rows of one kind: those for `ids`, or by default for all ids that are expected or reported."""
+    unconfigured = Expectation(stray=kind in _CONFIGURED)
+    rows = build_rows(kind, sources, expectations, ids=ids, judge=JUDGES[kind], nothing=unconfigured)
     return [ranked(row) for row in rows]

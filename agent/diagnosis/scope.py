@@ -1,4 +1,4 @@
-"""The evidence on a part of the cluster, for the same judge: some nodes, or some LUNs and storages. Pure."""
+"""Filters that narrow the `Evidence` to some nodes, LUNs or storages, so that the same diagnosis can run on a part of the cluster."""
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
@@ -15,12 +15,12 @@ from store.health.matrix import ROLL_UP_SEVERITY, CellState, Expectation, Row, r
 
 _SECTIONS = {MULTIPATH_MAP: WWID_PREFIX, STORAGE: STORAGE_PREFIX}
 _AT_RISK = frozenset({MERGED_LUNS, LUN_SHRUNK})
-"""Whoever finds it, it is the matter of every node that has the LUN."""
+"""Codes that concern every node that has the LUN, whichever node reports them."""
 
 
 def of_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
-    """What concerns these nodes."""
-    reporters = {name: reporter for name, reporter in evidence.reporters.items() if name in nodes}
+    """Return the evidence that concerns these nodes."""
+    reporters = {name: freshness for name, freshness in evidence.reporters.items() if name in nodes}
     return replace(
         evidence,
         rows={
@@ -35,40 +35,43 @@ def of_nodes(evidence: Evidence, nodes: Collection[str]) -> Evidence:
 
 
 def of_node(evidence: Evidence, node: str) -> Evidence:
-    """What is this node's alone: without the configuration's faults, which every node would tell."""
+    """Return the evidence for one node, without the configuration's problems, which every node would report."""
     return replace(of_nodes(evidence, (node,)), problems=(), conflicts=())
 
 
 def _findings_on(findings: Collection[Finding], nodes: Collection[str]) -> Iterator[Finding]:
-    for each in findings:
-        if here := tuple(node for node in each.nodes if node in nodes):
-            yield each._replace(nodes=here)
-        elif nodes and each.code in _AT_RISK:
-            yield each
+    for finding in findings:
+        if affected := tuple(node for node in finding.nodes if node in nodes):
+            yield finding._replace(nodes=affected)
+        elif nodes and finding.code in _AT_RISK:
+            yield finding
 
 
 def _row_on(row: Row, nodes: Collection[str]) -> Row:
-    """A part is never worse than the whole. Who lacks the resource for a reason that matters and has no finding need not have it."""
+    """Restrict a row to these nodes. The result is never worse than the whole row.
+
+    A node that lacks the resource for a reason that needs action, but has no finding, does not need the resource and is not counted.
+    """
     cells = {node: row.nodes[node] for node in nodes if node in row.nodes}
     findings = tuple(_findings_on(row.findings, cells))
-    named = {node for each in findings for node in each.nodes}
+    affected = {node for finding in findings for node in finding.nodes}
     counted = {
         node: cell.state
         for node, cell in cells.items()
-        if cell.state is not CellState.MISSING or node in named or not any(map(matters, cell.reasons))
+        if cell.state is not CellState.MISSING or node in affected or not any(map(matters, cell.reasons))
     }
     state = roll_up(counted, Expectation(frozenset(counted), wanted=True))
     return ranked(Row(row.kind, row.id, min(state, row.state, key=ROLL_UP_SEVERITY.__getitem__), cells, findings))
 
 
 def of_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evidence:
-    """What concerns these resources, given by kind: their rows and sections, and whether their nodes are heard."""
-    rows = {kind: {name: found[name] for name in ids.get(kind, ()) if name in found} for kind, found in evidence.rows.items()}
-    nodes = {node for found in rows.values() for row in found.values() for node in row.nodes}
+    """Return the evidence for these resources, given by kind: their rows, their configuration sections and their nodes' freshness."""
+    rows = {kind: {name: by_id[name] for name in ids.get(kind, ()) if name in by_id} for kind, by_id in evidence.rows.items()}
+    nodes = {node for by_id in rows.values() for row in by_id.values() for node in row.nodes}
     keys = {prefix + name for kind, prefix in _SECTIONS.items() for name in ids.get(kind, ())}
     return Evidence(
         rows,
-        {name: reporter for name, reporter in evidence.reporters.items() if name in nodes},
+        {name: freshness for name, freshness in evidence.reporters.items() if name in nodes},
         problems=[problem for problem in evidence.problems if problem.key in keys],
         conflicts=[key for key in evidence.conflicts if key in keys],
         name_of=evidence.name_of,
@@ -76,7 +79,7 @@ def of_resources(evidence: Evidence, ids: Mapping[str, Collection[str]]) -> Evid
 
 
 def lun_by_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
-    """Each LUN and NVMe subsystem, with what concerns it."""
+    """Yield the row of each LUN and NVMe subsystem with the evidence that concerns it."""
     problems: dict[str, list[Problem]] = {}
     for problem in evidence.problems:
         problems.setdefault(problem.key, []).append(problem)
@@ -84,5 +87,5 @@ def lun_by_lun(evidence: Evidence) -> Iterator[tuple[Row, Evidence]]:
     for kind in WITH_PATHS:
         for name, row in evidence.rows[kind].items():
             key = WWID_PREFIX + name
-            near = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
-            yield row, of_resources(near, {kind: (name,)})
+            narrowed = replace(evidence, problems=problems.get(key, ()), conflicts=[key] if key in conflicts else ())
+            yield row, of_resources(narrowed, {kind: (name,)})

@@ -1,1 +1,1 @@
-"""Documents that are made when somebody asks: status, storages, doctor."""
+"""Reports that the agent builds on request: status, storages, doctor, check and metrics."""

@@ -1,4 +1,4 @@
-"""What `pathmesh check` tells: the verdict on the cluster, or on a part of it."""
+"""The report for `pathmesh check`: a monitoring result for the cluster or for a part of it."""
 
 import asyncio
 from collections.abc import Mapping
@@ -23,41 +23,47 @@ _OUTSIDE = frozenset({JOINING, CATCHING_UP, LEFT, RETIRED, NAME_TAKEN, KEY_REPLA
 
 
 async def snapshot(node: Node) -> Evidence:
-    """The evidence now, which a thread may read. A node that has not looked at its host yet was not heard."""
-    picture = node.picture
-    await picture.ready()
-    await picture.refreshed()
-    found = evidence(node)
+    """Return a copy of the current evidence that a worker thread may read.
+
+    A node that has not polled its host yet is treated as not having reported.
+    """
+    view = node.picture
+    await view.ready()
+    await view.refreshed()
+    current = evidence(node)
     reporters = {
-        name: Reporter.UNHEARD if reporter is Reporter.FRESH and picture.cell(name, NODE_FACTS, "node") is None else reporter
-        for name, reporter in found.reporters.items()
+        name: Reporter.UNHEARD if freshness is Reporter.FRESH and view.cell(name, NODE_FACTS, "node") is None else freshness
+        for name, freshness in current.reporters.items()
     }
-    return replace(found, rows={kind: dict(rows) for kind, rows in found.rows.items()}, reporters=reporters)
+    return replace(current, rows={kind: dict(rows) for kind, rows in current.rows.items()}, reporters=reporters)
 
 
 def outdated(whole: Evidence) -> str:
-    """Why this node's picture is not the cluster's; empty if it is."""
-    return next((f"{each.message} ({each.code})" for each in whole.own if each.code in _OUTSIDE), "")
+    """Return the reason why this node's view does not reflect the cluster, or an empty string if it does."""
+    return next((f"{item.message} ({item.code})" for item in whole.own if item.code in _OUTSIDE), "")
 
 
-def of_storage(found: Evidence, storage: Mapping[str, Any]) -> Evidence:
-    """What concerns one of `storages_json` and its LUNs, on the nodes that should have it."""
+def of_storage(whole: Evidence, storage: Mapping[str, Any]) -> Evidence:
+    """Narrow the evidence to one entry of `storages_json` and its LUNs, on the nodes that should have the storage."""
     name, status = storage["id"], storage["status"]
-    part = of_nodes(of_resources(found, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
-    reporters = {node: reporter for node, reporter in found.reporters.items() if node in status}
+    part = of_nodes(of_resources(whole, {STORAGE: (name,), MULTIPATH_MAP: [lun["wwid"] for lun in storage["luns"]]}), status)
+    reporters = {node: freshness for node, freshness in whole.reporters.items() if node in status}
     if not part.rows[STORAGE] and any(status[node]["state"] == CellState.UNKNOWN for node in reporters):
         part = replace(part, rows={**part.rows, STORAGE: {name: Row(STORAGE, name, RollUp.UNKNOWN, {})}})
     return replace(part, reporters=reporters)
 
 
 async def check_document(node: Node, *, lun: str | None, on: str | None, storage: str | None, each: bool) -> dict[str, Any]:
-    """The verdict on what all names that are given have in common, with `each` also on each LUN of it. UsageError if that is nothing."""
+    """Check the intersection of the given LUN, node (`on`) and storage. With `per_lun`, also check each LUN in it.
+
+    Raises `UsageError` if the intersection is empty.
+    """
     part = await snapshot(node)
-    if why := outdated(part):
-        return {**_json(Verdict(Status.UNKNOWN, why, {})), **({"luns": []} if each else {})}
-    resting = sorted(name for name in node.picture.maintenance() if on in (None, name))
+    if reason := outdated(part):
+        return {**_json(Verdict(Status.UNKNOWN, reason, {})), **({"luns": []} if each else {})}
+    in_maintenance = sorted(name for name in node.picture.maintenance() if on in (None, name))
     if on is not None:
-        if on not in part.reporters and not resting:
+        if on not in part.reporters and not in_maintenance:
             raise UsageError(f"no node named {on[:80]!r} is a member", code="not-found", hint="see `pathmesh node ls`")
         part = await asyncio.to_thread(of_node, part, on)
     if storage is not None:
@@ -65,29 +71,29 @@ async def check_document(node: Node, *, lun: str | None, on: str | None, storage
     if lun is not None:
         part = _of_lun(node, part, lun)
 
-    def told(row: Row | None, found: Evidence) -> dict[str, Any]:
-        note = f"in maintenance, and not judged: {listed(resting, 3)}"
-        if resting and on is not None:
+    def result_json(row: Row | None, scope: Evidence) -> dict[str, Any]:
+        note = f"in maintenance, and not judged: {listed(in_maintenance, 3)}"
+        if in_maintenance and on is not None:
             return _json(Verdict(Status.OK, note, {}))
-        said = verdict(found) if row is None else lun_verdict(row, found)
-        return _json(said._replace(summary=f"{said.summary}; {note}") if resting else said)
+        result = verdict(scope) if row is None else lun_verdict(row, scope)
+        return _json(result._replace(summary=f"{result.summary}; {note}") if in_maintenance else result)
 
     def document() -> dict[str, Any]:
-        whole = told(None, part) if lun is None else told(*next(lun_by_lun(part)))
-        return {**whole, "luns": [{"id": row.id, **told(row, found)} for row, found in lun_by_lun(part)]} if each else whole
+        overall = result_json(None, part) if lun is None else result_json(*next(lun_by_lun(part)))
+        return {**overall, "luns": [{"id": row.id, **result_json(row, scope)} for row, scope in lun_by_lun(part)]} if each else overall
 
     return await asyncio.to_thread(document)
 
 
 def _storage(node: Node, name: str, on: str | None) -> Mapping[str, Any]:
-    found = next((each for each in storages_json(node) if each["id"] == name), None)
-    if found is None:
-        fault = f"no storage named {name[:80]!r}"
-    elif not found["status"] or (on is not None and on not in found["status"]):
-        fault = f"the storage {name} is not enabled on {on or 'any node'}"
+    storage = next((entry for entry in storages_json(node) if entry["id"] == name), None)
+    if storage is None:
+        message = f"no storage named {name[:80]!r}"
+    elif not storage["status"] or (on is not None and on not in storage["status"]):
+        message = f"the storage {name} is not enabled on {on or 'any node'}"
     else:
-        return found
-    raise UsageError(fault, code="not-found", hint="see `pathmesh storage ls`")
+        return storage
+    raise UsageError(message, code="not-found", hint="see `pathmesh storage ls`")
 
 
 def _of_lun(node: Node, part: Evidence, text: str) -> Evidence:

@@ -1,4 +1,4 @@
-"""The one judgement of the cluster, as this node can give it: status, doctor and exit statuses read it."""
+"""Collection of this node's inputs for the cluster diagnosis, on which status, doctor and exit statuses are based."""
 
 from collections.abc import Iterator
 from itertools import islice
@@ -20,27 +20,25 @@ from store.health.cells import MULTIPATH_APPLY
 from store.health.matrix import Reporter
 
 _MOST = 20
-"""Options of LUNs without effect that are named, and LUNs under what is no WWID."""
+"""Maximum number of problems reported for each of two checks: LUN options that have no effect, and LUNs with a mistyped WWID."""
 
 
 def judgement(node: Node, *, at_work: bool = False) -> Judgement:
-    """Whether somebody must act, why, and what they should do. `at_work`: this node counts although it is in maintenance."""
+    """Diagnose the cluster as this node sees it. With `include_self`, this node counts even if it is in maintenance."""
     return judge(evidence(node, at_work=at_work))
 
 
 def evidence(node: Node, *, at_work: bool = False) -> Evidence:
-    """All that this judgement goes by."""
-    picture, hosts = node.picture, node.writer.hosts
-    config, maintained, own = picture.config, set(picture.maintenance()), standing(node)
-    counts_here = at_work and node.birth.name in maintained
-    if counts_here:
-        maintained.remove(node.birth.name)
-    reporters = {
-        name: reporter for name, reporter in picture.reporters().items() if name not in maintained and reporter is not Reporter.LEFT
-    }
-    fresh = [name for name, reporter in reporters.items() if reporter is Reporter.FRESH]
+    """Collect the inputs of the diagnosis. With `include_self`, this node counts even if it is in maintenance."""
+    view, hosts = node.picture, node.writer.hosts
+    config, excluded, own = view.config, set(view.maintenance()), standing(node)
+    forced = at_work and node.birth.name in excluded
+    if forced:
+        excluded.remove(node.birth.name)
+    reporters = {name: freshness for name, freshness in view.reporters().items() if name not in excluded and freshness is not Reporter.LEFT}
+    fresh = [name for name, freshness in reporters.items() if freshness is Reporter.FRESH]
     return Evidence(
-        rows=picture.rows_counting(node.birth.name) if counts_here else {kind: picture.rows(kind) for kind in KINDS},
+        rows=view.rows_counting(node.birth.name) if forced else {kind: view.rows(kind) for kind in KINDS},
         reporters=reporters,
         notes={name: _notes(node, name) for name in fresh},
         problems=(
@@ -51,13 +49,13 @@ def evidence(node: Node, *, at_work: bool = False) -> Evidence:
         ),
         conflicts=config.conflicts,
         own=own,
-        recent=recent(node, {each.code for each in own}),
+        recent=recent(node, {item.code for item in own}),
         name_of=config.model.name_of,
     )
 
 
 def _notes(node: Node, name: str) -> list[str]:
-    """What the node tells of itself. One that needs no multipath lacks nothing of it, but may be the one that sends alerts."""
+    """Return the notes that a node reports about itself. If it does not need multipath, only failed alerts are relevant."""
     notes = node.picture.node_facts(name).notes
     if _needs_nothing(node, name):
         return [note for note in notes if note.startswith(ALERT_FAILED)]
@@ -65,13 +63,16 @@ def _notes(node: Node, name: str) -> list[str]:
 
 
 def _set_back(node: Node, name: str) -> Iterator[str]:
-    """That the node speaks less than the cluster's level: it goes by older rules, and may think that all is as configured."""
-    level, spoken = node.picture.config.level, node.picture.node_facts(name).level
-    if spoken is not UNSET and spoken < level:
-        yield f"{LEVEL_ABOVE}: the cluster is at level {level}, the version there speaks up to {spoken}"
+    """Yield a note if the node does not support the cluster's feature level.
+
+    Such a node follows older rules, and may wrongly believe that it matches the configuration.
+    """
+    level, supported = node.picture.config.level, node.picture.node_facts(name).level
+    if supported is not UNSET and supported < level:
+        yield f"{LEVEL_ABOVE}: the cluster is at level {level}, the version there speaks up to {supported}"
 
 
 def _needs_nothing(node: Node, name: str) -> bool:
-    """Whether that host has no multipath, and nothing there needs it."""
+    """Return whether that host neither has nor needs multipath."""
     cell = node.picture.cell(name, MULTIPATH_APPLY, "config")
     return cell is not None and cell.read(ApplyDetail).state == ApplyState.NOT_APPLICABLE

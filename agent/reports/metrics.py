@@ -1,4 +1,4 @@
-"""This node's own cells and a few values of the cluster, in Prometheus' text format. What is not known has no sample."""
+"""Prometheus metrics for this node's cells and a few cluster-wide values. An unknown value has no sample."""
 
 import asyncio
 import time
@@ -57,16 +57,16 @@ METRICS = {
     "cluster_conflicts": "Entries of the configuration that were changed on both sides.",
     "cluster_findings": "Findings on the configuration.",
 }
-"""All gauges, by their names behind `pathmesh_`."""
+"""The help text of every gauge, by its name without the `pathmesh_` prefix."""
 
 
 class _Scrape(Collector):
-    """The samples of one moment. No status is known on a node whose picture is `old`."""
+    """The samples of one scrape. If the node's view is `stale`, every status is reported as unknown."""
 
     def __init__(self, cluster: str, node: str, *, old: bool) -> None:
         self.node, self.old = node, old
         self._labels = {"cluster": cluster, "node": node}
-        self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", words) for name, words in METRICS.items()}
+        self._families = {name: GaugeMetricFamily(f"pathmesh_{name}", text) for name, text in METRICS.items()}
 
     def add(self, name: str, value: float | None, /, **labels: str) -> None:
         if value is not None:
@@ -77,42 +77,42 @@ class _Scrape(Collector):
         self.add(name, Status.UNKNOWN if self.old else status, **labels)
 
     def findings(self, name: str, findings: Iterable[Finding]) -> None:
-        counts = Counter((each.code, each.severity.value, each.about.value) for each in findings)
-        for (code, severity, about), count in counts.items():
-            self.add(name, count, code=code, severity=severity, about=about)
+        counts = Counter((item.code, item.severity.value, item.about.value) for item in findings)
+        for (code, severity, subject), count in counts.items():
+            self.add(name, count, code=code, severity=severity, about=subject)
 
     def collect(self) -> list[GaugeMetricFamily]:
         return [family for family in self._families.values() if family.samples]
 
 
 async def metrics_text(node: Node) -> bytes:
-    """The text, in version 0.0.4 of the format; it is made beside the event loop."""
+    """Return the metrics in version 0.0.4 of the text format. The text is rendered in a worker thread."""
     whole, name = await snapshot(node), node.birth.name
     scrape = _Scrape(node.birth.cluster_name, name, old=bool(outdated(whole)))
     scrape.add("up", 1)
     scrape.add("report_timestamp_seconds", time.time())
     if name in node.picture.node_names():
         _host(scrape, node_json(node, name))
-    storages = [each for each in storages_json(node) if name in each["status"]]
+    storages = [entry for entry in storages_json(node) if name in entry["status"]]
     return await asyncio.to_thread(_text, scrape, whole, node.picture.config.model, storages)
 
 
 def _text(scrape: _Scrape, whole: Evidence, model: Model, storages: Iterable[Mapping[str, Any]]) -> bytes:
     own = of_node(whole, scrape.node)
-    judged = standing(own)
-    scrape.status("node_status", status_of(judged))
-    scrape.findings("node_findings", judged.findings)
+    diagnosis = standing(own)
+    scrape.status("node_status", status_of(diagnosis))
+    scrape.findings("node_findings", diagnosis.findings)
     for row, part in lun_by_lun(own):
-        shown = whole.rows[row.kind][row.id].nodes[scrape.node]
-        detail = shown.cell.read(MapDetail) if shown.cell is not None else MapDetail()
+        effective = whole.rows[row.kind][row.id].nodes[scrape.node]
+        detail = effective.cell.read(MapDetail) if effective.cell is not None else MapDetail()
         kind, labels = "subsystem", {"nqn": row.id}
         if row.kind == MULTIPATH_MAP:
             lun = model.luns.get(row.id)
             kind, labels = "lun", {"wwid": row.id, "alias": (lun.alias if lun else detail.alias) or row.id}
             scrape.add("lun_size_bytes", detail.size_bytes, **labels)
-        status = lun_verdict(row, part).status if part.reporters else Status.OK  # else this node is in maintenance
+        status = lun_verdict(row, part).status if part.reporters else Status.OK  # no reporters: this node is in maintenance
         scrape.status(f"{kind}_status", status, **labels)
-        for name, count in _paths(shown, detail).items():
+        for name, count in _paths(effective, detail).items():
             scrape.add(f"{kind}_paths_{name}", count, **labels)
     for storage in storages:
         _storage(scrape, own, storage)
@@ -127,9 +127,9 @@ def _host(scrape: _Scrape, told: Mapping[str, Any]) -> None:
     scrape.add("node_maintenance", told["maintenance"])
     for state in (*map(str, ApplyState), "unknown"):
         scrape.add("node_apply_state", told["apply"]["state"] == state, state=state)
-    for shown in CellState:
-        if shown is not CellState.ABSENT:
-            scrape.add("node_luns", told["cells"].get(shown, 0), state=shown.value)
+    for cell_state in CellState:
+        if cell_state is not CellState.ABSENT:
+            scrape.add("node_luns", told["cells"].get(cell_state, 0), state=cell_state.value)
 
 
 def _paths(shown: ShownCell, detail: MapDetail) -> dict[str, int | None]:
@@ -141,10 +141,10 @@ def _paths(shown: ShownCell, detail: MapDetail) -> dict[str, int | None]:
 
 
 def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None:
-    here, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
+    local, labels = storage["status"][scrape.node], {"storage": storage["id"], "type": storage["type"]}
     scrape.status("storage_status", status_of(standing(of_storage(own, storage))), **labels)
-    if here["state"] != CellState.UNKNOWN:
-        group, sessions = here.get("vg", {}), here.get("sessions", {})
+    if local["state"] != CellState.UNKNOWN:
+        group, sessions = local.get("vg", {}), local.get("sessions", {})
         scrape.add("storage_size_bytes", group.get("size_bytes"), **labels)
         scrape.add("storage_free_bytes", group.get("free_bytes"), **labels)
         scrape.add("storage_sessions", sessions.get("there"), **labels)
@@ -154,11 +154,11 @@ def _storage(scrape: _Scrape, own: Evidence, storage: Mapping[str, Any]) -> None
 def _cluster(scrape: _Scrape, whole: Evidence) -> None:
     if scrape.old:
         return
-    judged = standing(whole)
-    scrape.add("cluster_status", status_of(judged))
+    diagnosis = standing(whole)
+    scrape.add("cluster_status", status_of(diagnosis))
     for state, count in count_states(whole.rows[MULTIPATH_MAP].values()).items():
         scrape.add("cluster_luns", count, state=state)
     scrape.add("cluster_nodes", len(whole.reporters))
-    scrape.add("cluster_nodes_silent", sum(reporter is not Reporter.FRESH for reporter in whole.reporters.values()))
+    scrape.add("cluster_nodes_silent", sum(freshness is not Reporter.FRESH for freshness in whole.reporters.values()))
     scrape.add("cluster_conflicts", len(whole.conflicts))
-    scrape.findings("cluster_findings", (each for each in judged.findings if not each.nodes))
+    scrape.findings("cluster_findings", (item for item in diagnosis.findings if not item.nodes))

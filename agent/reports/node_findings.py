@@ -1,4 +1,4 @@
-"""What holds of this node's membership, identity and configuration until somebody acts, or time heals it."""
+"""Findings about this node's membership, identity and configuration. They persist until an admin acts or the cause goes away."""
 
 from collections.abc import Collection, Iterable, Iterator
 
@@ -33,38 +33,38 @@ from store.replica import feature_level
 from store.replica.auth.members import MemberState
 
 LOG_SHARE = 0.1
-"""From this share of the log's bound on it is worth saying who keeps it from shrinking."""
+"""Fraction of the edit log's capacity from which the members that block compaction are reported."""
 _NAMED = 5
 FOUND_AT_START = frozenset({DATABASE_RESTORED, DATABASE_LOST, DATABASE_DAMAGED, GUARD_MISSING})
-"""Alarms that say more closely why a node was restored."""
+"""Alarms from startup that explain in more detail why a node counts as restored."""
 
 
 def standing(node: Node) -> list[Finding]:
-    """All of it, each as of this node."""
-    found = (*_membership(node), *_identity(node), *_configuration(node), *_trust(node), *_floor(node), *_page(node))
-    return [each._replace(nodes=(node.birth.name,)) for each in found]
+    """Return all persistent findings, each attributed to this node."""
+    findings = (*_membership(node), *_identity(node), *_configuration(node), *_trust(node), *_floor(node), *_page(node))
+    return [item._replace(nodes=(node.birth.name,)) for item in findings]
 
 
 def recent(node: Node, codes: Collection[Code]) -> list[Finding]:
-    """The alarms of the last hour that say something new, beside the findings with these codes."""
-    told = [alarm for alarm in node.alarms.findings() if alarm.code not in codes]
-    recent = {alarm.code for alarm in told}
-    pointless = {RESTORED} if recent & FOUND_AT_START else set()
+    """Return the alarms of the last hour that add information to the findings with these codes."""
+    alarms = [alarm for alarm in node.alarms.findings() if alarm.code not in codes]
+    alarm_codes = {alarm.code for alarm in alarms}
+    redundant = {RESTORED} if alarm_codes & FOUND_AT_START else set()
     if LEFT in codes:
-        pointless = {RESTORED, *FOUND_AT_START}
-    return [alarm._replace(nodes=(node.birth.name,)) for alarm in told if alarm.code not in pointless]
+        redundant = {RESTORED, *FOUND_AT_START}
+    return [alarm._replace(nodes=(node.birth.name,)) for alarm in alarms if alarm.code not in redundant]
 
 
 def _page(node: Node) -> list[Finding]:
-    """Whether the web page and the metrics are served, where they should be."""
-    return [finding(code, fault) for code, fault in {WEB_FAILED: node.logins.fault, **node.unserved}.items() if fault]
+    """Return findings for the web page and the metrics endpoint, if they should be served but are not."""
+    return [finding(code, error) for code, error in {WEB_FAILED: node.logins.fault, **node.unserved}.items() if error]
 
 
 def _membership(node: Node) -> Iterator[Finding]:
     engine, name = node.runner.engine, node.birth.name
     member = engine.member
-    if (fault := node.runner.refusal()) is not None:
-        yield finding(Code(fault.code), fault.message, fault.hint)
+    if (error := node.runner.refusal()) is not None:
+        yield finding(Code(error.code), error.message, error.hint)
     elif engine.name_taken:
         hint = f"To join again, {join_again(node.settings.node, name, rename=True)}."
         yield finding(NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only", hint)
@@ -74,10 +74,10 @@ def _membership(node: Node) -> Iterator[Finding]:
         hint = f"Stop its agent. To join again, {join_again(node.settings.node, name)}."
         yield finding(LEFT, "this node has left the cluster: it hears nobody, and what it shows is old", hint)
     elif member.state is MemberState.RETIRED:
-        ending = engine.replica.endings.get(member.actor)
-        fell = ending is not None and engine.replica.authors[member.actor][0].by in engine.replica.fallen
-        why = "the node that let this one in was evicted: its membership fell, and it is read-only" if fell else TABLE[RETIRED].words
-        yield finding(RETIRED, why, f"Stop its agent. To join again, {join_again(node.settings.node, name)}.")
+        removal = engine.replica.endings.get(member.actor)
+        revoked = removal is not None and engine.replica.authors[member.actor][0].by in engine.replica.fallen
+        message = "the node that let this one in was evicted: its membership fell, and it is read-only" if revoked else TABLE[RETIRED].words
+        yield finding(RETIRED, message, f"Stop its agent. To join again, {join_again(node.settings.node, name)}.")
 
 
 def _trust(node: Node) -> Iterator[Finding]:
@@ -86,8 +86,8 @@ def _trust(node: Node) -> Iterator[Finding]:
         yield finding(EDITS_DAMAGED, f"{TABLE[EDITS_DAMAGED].words}: {_named([short(dot) for dot in engine.damaged])}")
     if (member := engine.member) is None or not member.active:
         return
-    if held := engine.replica.unconfirmed_keys:
-        yield finding(EDITS_FELL, f"{TABLE[EDITS_FELL].words}: {_named(held)}")
+    if unconfirmed := engine.replica.unconfirmed_keys:
+        yield finding(EDITS_FELL, f"{TABLE[EDITS_FELL].words}: {_named(unconfirmed)}")
     if engine.other_sides:
         yield finding(
             SPLIT, f"this node and {_named(engine.other_sides)} have retired each other, and both go on: two clusters, one storage"
@@ -98,15 +98,15 @@ def _trust(node: Node) -> Iterator[Finding]:
 
 
 def _names_alike(names: Iterable[str]) -> Iterator[Finding]:
-    """A sponsor refuses such a name; two that do not hear each other cannot."""
+    """Report member names that differ only in case. A sponsor rejects such a name, but two partitioned sponsors cannot detect it."""
     spellings: dict[str, list[str]] = {}
     for name in names:
         spellings.setdefault(name.lower(), []).append(name)
     entry, retire = TABLE[NAMES_ALIKE], "`pathmesh member retire {}`".format
-    for alike in spellings.values():
-        if len(alike) > 1:
-            choice = " or ".join(map(retire, alike[:_NAMED]))
-            yield finding(NAMES_ALIKE, f"{entry.words}: {_named(alike)}", entry.hint.replace(retire("NODE"), choice))
+    for variants in spellings.values():
+        if len(variants) > 1:
+            choice = " or ".join(map(retire, variants[:_NAMED]))
+            yield finding(NAMES_ALIKE, f"{entry.words}: {_named(variants)}", entry.hint.replace(retire("NODE"), choice))
 
 
 def _identity(node: Node) -> Iterator[Finding]:
@@ -127,7 +127,7 @@ def _identity(node: Node) -> Iterator[Finding]:
 
 
 def _forgotten(node: Node) -> list[str]:
-    """The members that the guard of a restored node remembers, and that were never admitted as far as all others know."""
+    """Return the members that a restored node's watermark file lists, but whose admission no other node knows of."""
     engine = node.runner.engine
     if not engine.identity.restored or not engine.caught_up:
         return []
@@ -140,7 +140,7 @@ def _left(node: Node) -> bool:
 
 
 def _why_restored(node: Node) -> bool:
-    """Whether an alarm of the start says it already, and more."""
+    """Return whether an alarm from startup already reports the restore in more detail."""
     return any(alarm.code in FOUND_AT_START for alarm in node.alarms.findings())
 
 
@@ -148,10 +148,10 @@ def _configuration(node: Node) -> Iterator[Finding]:
     engine = node.runner.engine
     if engine.config_behind:
         yield finding(CONFIG_BEHIND)
-    present = engine.replica.fold.level
-    if present > feature_level.LEVEL:
+    level = engine.replica.fold.level
+    if level > feature_level.LEVEL:
         message = (
-            f"the cluster is at feature level {present}, this version speaks up to {feature_level.LEVEL}: "
+            f"the cluster is at feature level {level}, this version speaks up to {feature_level.LEVEL}: "
             "it does not know all that is written"
         )
         yield finding(LEVEL_ABOVE, message)
@@ -161,25 +161,25 @@ def _configuration(node: Node) -> Iterator[Finding]:
     elif engine.diverged:
         yield finding(DIVERGED, f"the same edits have led to another state on {_named(engine.diverged)}")
     if engine.catching_up is not None:
-        here, of = engine.catch_up_bytes
-        share = f": {here:,} of {of:,} bytes" if of else ""
-        yield finding(CATCHING_UP, f"this node is far behind and fetches the whole state from {engine.catching_up}{share}")
+        received, total = engine.catch_up_bytes
+        progress = f": {received:,} of {total:,} bytes" if total else ""
+        yield finding(CATCHING_UP, f"this node is far behind and fetches the whole state from {engine.catching_up}{progress}")
 
 
 def _floor(node: Node) -> Iterator[Finding]:
-    """Who keeps the log from shrinking, once that matters: when it is full nothing can be written."""
+    """Report the members that block log compaction, once the log is full enough to matter. A full log blocks all writes."""
     engine = node.runner.engine
     fill = quotas.fill(engine.replica)
     blocked = engine.stability().blocked_by if fill >= LOG_SHARE else ()
     if blocked:
-        who = ", ".join(_since(node, name) for name in blocked[:_NAMED])
+        names = ", ".join(_since(node, name) for name in blocked[:_NAMED])
         others = "and others " if len(blocked) > _NAMED else ""
-        message = f"the log of edits is {fill:.0%} full: {who} {others}{'has' if len(blocked) == 1 else 'have'} not received them"
+        message = f"the log of edits is {fill:.0%} full: {names} {others}{'has' if len(blocked) == 1 else 'have'} not received them"
         yield finding(FLOOR_BLOCKED, message, advice(FLOOR_BLOCKED, NODE=blocked[0]), Severity.ERROR if fill >= 0.8 else None)
 
 
 def _since(node: Node, name: str) -> str:
-    """A member and since when nothing is known of it."""
+    """Return a member's name and, unless it reported recently, how long it has been unreachable."""
     age = node.picture.age_seconds(name)
     if age is None:
         return f"{name} (not heard since this agent's start)"
@@ -187,5 +187,5 @@ def _since(node: Node, name: str) -> str:
 
 
 def _named(names: Collection[str]) -> str:
-    """A few of the names, and how many more there are."""
+    """Return the first few names in sorted order, and how many more there are."""
     return listed(sorted(names), _NAMED)

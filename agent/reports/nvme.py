@@ -13,7 +13,7 @@ from store.health.matrix import CellState, Expectation, Row, ShownCell, read_sta
 
 def subsystem_json(picture: Picture, row: Row) -> dict[str, Any]:
     """Return one subsystem: its identity, its state on each node, and its namespaces with their state on each node."""
-    details = {name: shown.cell.read(SubsystemDetail) for name, shown in row.nodes.items() if shown.cell is not None}
+    details = {name: effective.cell.read(SubsystemDetail) for name, effective in row.nodes.items() if effective.cell is not None}
     return {
         "nqn": row.id,
         "product": next((detail.product for detail in details.values() if detail.product), None),
@@ -21,7 +21,7 @@ def subsystem_json(picture: Picture, row: Row) -> dict[str, Any]:
         "state": row.state.value,
         **picture.since(row.kind, row.id).json(),
         "namespaces": _namespaces(row, details, picture.maintenance()),
-        "nodes": {name: _node_json(picture, row, name, shown) for name, shown in row.nodes.items()},
+        "nodes": {name: _node_json(picture, row, name, effective) for name, effective in row.nodes.items()},
     }
 
 
@@ -30,14 +30,14 @@ def find_namespace(picture: Picture, text: str) -> tuple[str, str] | None:
 
     If several subsystems present the namespace, one that has lost it takes precedence.
     """
-    wwid, found = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
+    wwid, match = text.removeprefix("/dev/disk/by-id/").removeprefix("nvme-"), None
     for nqn, row in picture.rows(NVME_SUBSYSTEM).items():
-        for detail in (shown.cell.read(SubsystemDetail) for shown in row.nodes.values() if shown.cell is not None):
-            if any(each.wwid == wwid for each in detail.lost_namespaces or ()):
+        for detail in (effective.cell.read(SubsystemDetail) for effective in row.nodes.values() if effective.cell is not None):
+            if any(namespace.wwid == wwid for namespace in detail.lost_namespaces or ()):
                 return nqn, wwid
-            if found is None and any(each.wwid == wwid for each in detail.namespaces or ()):
-                found = nqn, wwid
-    return found
+            if match is None and any(namespace.wwid == wwid for namespace in detail.namespaces or ()):
+                match = nqn, wwid
+    return match
 
 
 def _node_json(picture: Picture, row: Row, name: str, shown: ShownCell) -> dict[str, Any]:
@@ -50,7 +50,7 @@ def _node_json(picture: Picture, row: Row, name: str, shown: ShownCell) -> dict[
         **{member: cell[member] for member in ("state", "reasons", "acked", "observed_at", "seq") if member in cell},
         **({"last": cell["last"]} if isinstance(cell.get("last"), Mapping) else {}),
         **paths_json(detail),
-        "controllers": [{"id": each.id, "state": each.state} for each in subsystem.path_list],
+        "controllers": [{"id": path.id, "state": path.state} for path in subsystem.path_list],
         "namespace_count": subsystem.namespace_count or 0,
         "lost_namespace_count": subsystem.lost_namespace_count or 0,
         "age_seconds": None if age is None else round(age, 1),
@@ -64,7 +64,7 @@ def _namespaces(row: Row, details: Mapping[str, SubsystemDetail], excluded: Coll
         entry = namespaces.setdefault(namespace.wwid, {"nsid": namespace.nsid, "wwid": namespace.wwid, "size_bytes": None, "nodes": {}})
         entry["size_bytes"] = entry["size_bytes"] or namespace.size_bytes
         # The ANA state of a controller that is not live is outdated, so the controller's own state is shown instead.
-        down = {each.id: each.state for each in details[node].path_list if each.state != "live"}
+        down = {path.id: path.state for path in details[node].path_list if path.state != "live"}
         paths = {controller: down.get(controller, state) for controller, state in namespace.paths.items()}
         state = CellState.UNKNOWN if row.nodes[node].state is CellState.UNKNOWN else read_state(namespace.state)
         if row.nodes[node].state is CellState.PENDING and state is not CellState.HEALTHY:

@@ -1,4 +1,4 @@
-"""What can be checked of a node whose agent does not run: settings, keys, modes, lock, database and guard. Changes nothing."""
+"""Read-only checks for a node whose agent is not running: settings, keys, file modes, lock, database and watermark file."""
 
 import contextlib
 import fcntl
@@ -36,15 +36,15 @@ from store.replica.clocks import Vector, join
 
 
 def examine(config: Path | None) -> list[Finding]:
-    """What is wrong with the files of the node that has this settings file (None = the default one)."""
+    """Check the files of the node that uses this settings file (None for the default file), and return the findings."""
     try:
-        settings, faults = check_settings(config)
-    except PathmeshError as fault:
-        return [_of(fault)]
+        settings, errors = check_settings(config)
+    except PathmeshError as error:
+        return [_of(error)]
     file = config or DEFAULT_PATH
-    places = [f"{file}: {fault.key}" if fault.key else f"{file}" for fault in faults]
-    wrong = [finding(SETTINGS_INVALID, f"{place}: {f.message}", f.hint) for place, f in zip(places, faults, strict=True)]
-    return [*wrong, *_keys(settings), *_state(settings)]
+    locations = [f"{file}: {error.key}" if error.key else f"{file}" for error in errors]
+    invalid = [finding(SETTINGS_INVALID, f"{location}: {f.message}", f.hint) for location, f in zip(locations, errors, strict=True)]
+    return [*invalid, *_keys(settings), *_state(settings)]
 
 
 def _of(fault: PathmeshError) -> Finding:
@@ -54,33 +54,33 @@ def _of(fault: PathmeshError) -> Finding:
 def _keys(settings: Settings) -> Iterator[Finding]:
     try:
         NodeKeys.load(settings.node.keys_dir)
-    except PathmeshError as fault:
-        yield _of(fault)
+    except PathmeshError as error:
+        yield _of(error)
 
 
 def _state(settings: Settings) -> Iterator[Finding]:
     directory = settings.node.state_dir
     try:
         mode = stat.S_IMODE(directory.stat().st_mode)
-        guard = read_guard(directory)
+        watermark = read_guard(directory)
     except FileNotFoundError:
         yield finding(NOT_A_MEMBER, f"{directory}: there is no such directory")
         return
-    except OSError as fault:
-        yield finding(STATE_DIR, f"{directory}: {fault.strerror}", "run it as root, or as the agent's user")
+    except OSError as error:
+        yield finding(STATE_DIR, f"{directory}: {error.strerror}", "run it as root, or as the agent's user")
         return
-    except PathmeshError as fault:
-        yield _of(fault)
+    except PathmeshError as error:
+        yield _of(error)
         return
-    except GuardDamaged as fault:
-        yield finding(GUARD_DAMAGED, f"{directory / GUARD_NAME}: cannot be used: {fault}")
-        guard = None
+    except GuardDamaged as error:
+        yield finding(GUARD_DAMAGED, f"{directory / GUARD_NAME}: cannot be used: {error}")
+        watermark = None
     if mode & 0o077:
         yield finding(STATE_MODE, f"{directory}: mode {mode:04o} lets others look into it", f"chmod 700 {directory}")
     if _locked(directory / "lock"):
         yield finding(ALREADY_RUNNING, f"{directory}: a process uses it")
         return
-    yield from _database(settings, guard)
+    yield from _database(settings, watermark)
 
 
 def _locked(path: Path) -> bool:
@@ -94,54 +94,54 @@ def _locked(path: Path) -> bool:
     return False
 
 
-def _database(settings: Settings, guard: Guard | None) -> Iterator[Finding]:
+def _database(settings: Settings, watermark: Guard | None) -> Iterator[Finding]:
     path = settings.node.state_dir / FILE_NAME
     if not path.exists():
-        if guard is None:
+        if watermark is None:
             yield finding(NOT_A_MEMBER, f"{path}: there is none")
-        elif guard.others:
+        elif watermark.others:
             yield finding(DATABASE_LOST, f"{path}: it is gone")
         else:
             yield finding(DATABASE_LOST, f"{path}: it is gone, and no peer has a copy", "bring it back from a backup", Severity.ERROR)
         return
     try:
         with contextlib.closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True)) as database:
-            [[verdict]] = database.execute("PRAGMA quick_check(1)").fetchall()
-            if verdict != "ok":
-                raise sqlite3.DatabaseError(verdict)
+            [[result]] = database.execute("PRAGMA quick_check(1)").fetchall()
+            if result != "ok":
+                raise sqlite3.DatabaseError(result)
             actor, epoch, clock = _read(database, settings)
-    except sqlite3.OperationalError as fault:
-        yield finding(DATABASE_FAILED, f"{path}: {fault}", "run it as root, or as the agent's user; check the disk")
-    except (sqlite3.DatabaseError, ValueError) as fault:
+    except sqlite3.OperationalError as error:
+        yield finding(DATABASE_FAILED, f"{path}: {error}", "run it as root, or as the agent's user; check the disk")
+    except (sqlite3.DatabaseError, ValueError) as error:
         hint = "start the agent: it sets the file aside and its peers fill a new one"
-        if guard is None or not guard.others:
+        if watermark is None or not watermark.others:
             hint = "keep the file; bring it back from a backup"
-        yield finding(DATABASE_CORRUPT, f"{path}: {fault}", hint)
-    except PathmeshError as fault:
-        yield _of(fault)
+        yield finding(DATABASE_CORRUPT, f"{path}: {error}", hint)
+    except PathmeshError as error:
+        yield _of(error)
     else:
-        yield from _compared(path, guard, actor, epoch, clock)
+        yield from _compared(path, watermark, actor, epoch, clock)
 
 
 def _read(database: sqlite3.Connection, settings: Settings) -> tuple[bytes, int, Vector]:
-    """The node's actor, its boot epoch, and the clock of the edits that are there."""
+    """Return the node's actor, its boot epoch, and the vector clock of the stored edits."""
     meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
-    birth = decode_birth(meta.get("node"), settings)
+    identity = decode_birth(meta.get("node"), settings)
     clock = dict(database.execute("SELECT actor, max(counter) FROM edits GROUP BY actor").fetchall())
-    base = database.execute("SELECT body FROM base").fetchall() if _has_base(database) else []
-    collected = decode_base(base[0][0]).clock if base else {}
-    return birth.actor, int.from_bytes(meta.get("epoch", b""), "big"), join(clock, collected)
+    checkpoint = database.execute("SELECT body FROM base").fetchall() if _has_base(database) else []
+    compacted = decode_base(checkpoint[0][0]).clock if checkpoint else {}
+    return identity.actor, int.from_bytes(meta.get("epoch", b""), "big"), join(clock, compacted)
 
 
 def _has_base(database: sqlite3.Connection) -> bool:
-    """Whether the file is of a version that collects edits."""
+    """Return whether the database has a checkpoint table. Versions without log compaction did not create one."""
     return bool(database.execute("SELECT 1 FROM sqlite_master WHERE type = 'table' AND name = 'base'").fetchall())
 
 
-def _compared(path: Path, guard: Guard | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
-    if guard is None:
+def _compared(path: Path, watermark: Guard | None, actor: bytes, epoch: int, clock: Vector) -> Iterator[Finding]:
+    if watermark is None:
         yield finding(GUARD_MISSING, f"{path.with_name(GUARD_NAME)}: there is none")
-    elif guard.birth.actor != actor:
-        yield finding(GUARD_MISMATCH, f"{path.with_name(GUARD_NAME)}: guards another node, {guard.birth.name}")
-    elif not guard.fits(epoch, clock):
+    elif watermark.birth.actor != actor:
+        yield finding(GUARD_MISMATCH, f"{path.with_name(GUARD_NAME)}: guards another node, {watermark.birth.name}")
+    elif not watermark.fits(epoch, clock):
         yield finding(DATABASE_RESTORED, f"{path}: it is not the newest that this node had")

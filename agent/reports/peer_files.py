@@ -1,4 +1,4 @@
-"""The files of another node, as far as the cluster knows them."""
+"""Rendering of another node's multipath configuration files from the information that the cluster has about that node."""
 
 import asyncio
 from typing import Any
@@ -11,19 +11,20 @@ from store.errors import UsageError
 
 
 async def rendered_for(picture: Picture, name: str) -> dict[str, Any]:
-    """What the configuration gives for the multipath-tools that a node told of, else for the newest. UsageError `not-found`.
+    """Render the configuration for the multipath-tools version that a node reported, or else for the newest version.
 
-    What is on its disk only that node knows: there is no `diff`, and nothing of what it keeps for maps that are in use.
+    Only that node knows its files on disk. The result therefore has no `diff`, and lacks the settings that the node retains for
+    maps in use. Raises `UsageError` (`not-found`) for an unknown node.
     """
     if name not in picture.node_names():
         raise UsageError(f"no node named {name[:80]!r}", code="not-found", hint="see `pathmesh node ls`")
-    config, told = picture.config, picture.node_facts(name).tools_version
-    version = read_version(told)
+    config, reported = picture.config, picture.node_facts(name).tools_version
+    version = read_version(reported)
     rendered = await asyncio.to_thread(render, config.model, digest=config.apply_digest, tools_version=version)
     return {
         "other_node": name,
-        "tools_version": told if version else None,
-        "files": {file: each.content.decode() for file, each in sorted(rendered.files.items())},
+        "tools_version": reported if version else None,
+        "files": {file: output.content.decode() for file, output in sorted(rendered.files.items())},
         "diff": None,
         "skipped": [problem_json(problem) for problem in rendered.skipped],
     }

@@ -1,18 +1,18 @@
-"""Takes the keys of SCSI reservations out of a document that is handed on. Pure."""
+"""Redaction of SCSI reservation keys from a document that is passed on. This module does no I/O."""
 
 import re
 
 _NAMED = re.compile(rb'reservation[-_]key(?:","before":(?:null|"[\w:]*"),"after":(?:null|"[\w:]*")|(?:[^"\\]|\\[^n])*)')
-"""The option's change in the history; or, in a file or a message, the rest of the line that names it."""
+"""Matches a change of the option in the history, or the rest of a line that names the option in a file or a message."""
 _KEY = re.compile(
     rb"""(?x)
     ( ^reservation.key (?:[ =]|\\t)+ | ["'] | \b(?=0[xX]) )
     (?:0[xX])? [0-9a-fA-F]{1,16} \b
     """
 )
-"""Hex digits right behind the name, in quotes, or with 0x."""
+"""Matches hex digits that directly follow the option's name, are quoted, or start with 0x."""
 
 
 def without_keys(document: bytes) -> bytes:
-    """This compact JSON with `(hidden)` for each key. It is not decoded: a dump is large, and comes in encoded pieces."""
-    return _NAMED.sub(lambda named: _KEY.sub(rb"\1(hidden)", named[0]), document)
+    """Replace each key in compact JSON with `(hidden)`. The JSON is not parsed, because a dump is large and arrives as encoded pieces."""
+    return _NAMED.sub(lambda match: _KEY.sub(rb"\1(hidden)", match[0]), document)

@@ -1,4 +1,4 @@
-"""The storages as readers see them: what each stands on, how it fares on each of its nodes, and the volumes it has."""
+"""The storage reports: each storage's underlying LUNs, its state on each node, and its volumes."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -22,19 +22,19 @@ _MAP_STATES_THAT_ARE_THERE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED,
 
 
 def storages_json(node: Node) -> list[dict[str, Any]]:
-    """Every storage, by id; after those that are configured the ones that Proxmox VE has on LUNs."""
-    picture = node.picture
-    model = picture.config.model
-    expectations = {name: Expectation(_nodes_of(storage, picture), wanted=True) for name, storage in model.storages.items()}
-    own = picture.rows(STORAGE)
-    ours = [_storage_json(storage, expectations[name], own.get(name), picture) for name, storage in sorted(model.storages.items())]
-    return [*ours, *(_proxmox_json(name, kind, own.get(name), picture) for name, kind in sorted(picture.proxmox.storages.items()))]
+    """Return all storages sorted by id: first those that Pathmesh manages, then the Proxmox VE storages on LUNs."""
+    view = node.picture
+    model = view.config.model
+    expectations = {name: Expectation(_nodes_of(storage, view), wanted=True) for name, storage in model.storages.items()}
+    rows = view.rows(STORAGE)
+    managed = [_storage_json(storage, expectations[name], rows.get(name), view) for name, storage in sorted(model.storages.items())]
+    return [*managed, *(_proxmox_json(name, kind, rows.get(name), view) for name, kind in sorted(view.proxmox.storages.items()))]
 
 
 def _proxmox_json(name: str, kind: str, own: Row | None, picture: Picture) -> dict[str, Any]:
-    """A storage of Proxmox VE's own, as one of the configuration is told; each node that should have it tells of it."""
+    """Return a Proxmox VE storage in the same format as a managed one. Every node that should have the storage reports it."""
     rows, nodes = picture.rows(MULTIPATH_MAP), picture.proxmox.nodes_of(name)
-    luns = sorted({wwid for found in nodes.values() for wwid in found})
+    luns = sorted({wwid for wwids in nodes.values() for wwid in wwids})
     return {
         "id": name,
         "type": kind,
@@ -44,8 +44,8 @@ def _proxmox_json(name: str, kind: str, own: Row | None, picture: Picture) -> di
         "base": None,
         "state": own.state.value if own is not None else "unknown",
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in luns],
-        "status": {node: _one_status(node, [shown], shown.cell, picture) for node, shown in own.nodes.items()} if own is not None else {},
-        "findings": [each.json() for each in own.findings] if own is not None else [],
+        "status": {node: _one_status(node, [cell], cell.cell, picture) for node, cell in own.nodes.items()} if own is not None else {},
+        "findings": [finding.json() for finding in own.findings] if own is not None else [],
         "problems": [],
     }
 
@@ -53,9 +53,9 @@ def _proxmox_json(name: str, kind: str, own: Row | None, picture: Picture) -> di
 def _storage_json(storage: Storage, expectation: Expectation, own: Row | None, picture: Picture) -> dict[str, Any]:
     config, rows = picture.config, picture.rows(MULTIPATH_MAP)
     luns = set(volumes_of(storage, config.model))
-    luns |= {wwid for wwid, found in config.expected.items() if any(storage.id in (c.storage, c.via) for c in found.consumers)}
+    luns |= {wwid for wwid, entry in config.expected.items() if any(storage.id in (c.storage, c.via) for c in entry.consumers)}
     status = {name: _status(name, storage, sorted(luns), own, rows, picture) for name in sorted(expectation.nodes)}
-    counted = {name: CellState(found["state"]) for name, found in status.items() if name not in picture.maintenance()}
+    counted = {name: CellState(entry["state"]) for name, entry in status.items() if name not in picture.maintenance()}
     return {
         "id": storage.id,
         "type": storage.type,
@@ -66,7 +66,7 @@ def _storage_json(storage: Storage, expectation: Expectation, own: Row | None, p
         "state": roll_up(counted, expectation).value,
         "luns": [{"wwid": w, "state": rows[w].state.value if w in rows else "unknown"} for w in sorted(luns)],
         "status": status,
-        "findings": [each.json() for each in own.findings] if own is not None else [],
+        "findings": [finding.json() for finding in own.findings] if own is not None else [],
         "problems": [problem_json(p) for p in config.problems if p.key == STORAGE_PREFIX + storage.id],
     }
 
@@ -79,23 +79,23 @@ def _nodes_of(storage: Storage, picture: Picture) -> frozenset[str]:
 
 
 def _status(name: str, storage: Storage, luns: list[str], own: Row | None, rows: Mapping[str, Row], picture: Picture) -> dict[str, Any]:
-    """How a storage fares on one node: the worst of what the node says of it, and of the LUNs that are its own or under it."""
-    shown = [rows[wwid].nodes[name] for wwid in luns if wwid in rows and name in rows[wwid].nodes]
+    """Return a storage's status on one node: the worst of the storage's own cell and the cells of its LUNs."""
+    cells = [rows[wwid].nodes[name] for wwid in luns if wwid in rows and name in rows[wwid].nodes]
     cell = None
     if own is not None and name in own.nodes:
-        shown.append(own.nodes[name])
+        cells.append(own.nodes[name])
         cell = own.nodes[name].cell
-    if not shown:  # a storage of maps may have none on a node; of any other the node should say something
+    if not cells:  # a storage of maps may have none on a node, but any other storage should have been reported
         fresh = picture.reporters()[name] is Reporter.FRESH
-        nothing_due = storage.offers_maps and fresh
-        shown.append(ShownCell(CellState.ABSENT, (), None) if nothing_due else ShownCell(CellState.UNKNOWN, (NOT_REPORTED,), None))
-    return _one_status(name, shown, cell, picture)
+        absent = storage.offers_maps and fresh
+        cells.append(ShownCell(CellState.ABSENT, (), None) if absent else ShownCell(CellState.UNKNOWN, (NOT_REPORTED,), None))
+    return _one_status(name, cells, cell, picture)
 
 
 def _one_status(name: str, shown: Sequence[ShownCell], cell: CellView | None, picture: Picture) -> dict[str, Any]:
-    """The worst of what is shown for one node, with what the node itself said of the storage."""
-    state = max((each.state for each in shown), key=lambda each: SEVERITY[each])
-    reasons = dict.fromkeys(reason for each in shown if each.state is state for reason in each.reasons)
+    """Return the worst state among one node's cells, with the details that the node reported about the storage."""
+    state = max((item.state for item in shown), key=lambda item: SEVERITY[item])
+    reasons = dict.fromkeys(reason for item in shown if item.state is state for reason in item.reasons)
     return {
         "state": state.value,
         "reasons": list(reasons),
@@ -105,7 +105,7 @@ def _one_status(name: str, shown: Sequence[ShownCell], cell: CellView | None, pi
 
 
 def _told(cell: CellView | None) -> dict[str, Any]:
-    """What the node itself said of the storage last: its volume group, or its sessions; empty if nothing."""
+    """Return the volume group or the iSCSI sessions that the node last reported for the storage, or an empty dict."""
     if cell is None:
         return {}
     match cell.read(StorageDetail).type:
@@ -131,7 +131,7 @@ def _told(cell: CellView | None) -> dict[str, Any]:
                     "there": sessions.sessions,
                     "expected": sessions.expected,
                     "missing": sessions.missing,
-                    "errors": [{"code": fault.code, "message": fault.message, "hint": fault.hint} for fault in sessions.errors],
+                    "errors": [{"code": error.code, "message": error.message, "hint": error.hint} for error in sessions.errors],
                 }
             }
         case _:
@@ -139,46 +139,46 @@ def _told(cell: CellView | None) -> dict[str, Any]:
 
 
 def volumes_json(node: Node, storage_id: str, name: str) -> dict[str, Any]:
-    """The volumes of a storage on one node: its maps there that are allow-listed; with each, how it is on the other nodes that have it.
+    """Return a storage's volumes on one node, which are its allow-listed maps there. Each includes its state on the other nodes.
 
-    UsageError `not-found`, or `no-volumes` for a storage whose volumes are no maps.
+    Raises `UsageError`: `not-found` for an unknown storage, or `no-volumes` if the storage's volumes are not maps.
     """
-    picture = node.picture
-    model = picture.config.model
+    view = node.picture
+    model = view.config.model
     storage = model.storages.get(storage_id)
     if storage is None:
         raise UsageError(f"there is no storage {storage_id[:80]!r}", code="not-found", hint="see `pathmesh storage ls`")
     if not storage.offers_maps:
         hint = f"lvs {storage.options['vgname']}" if "vgname" in storage.options else "set `multipath 1` if they are maps"
         raise UsageError(f"the volumes of the storage {storage_id} are no maps", code="no-volumes", hint=hint)
-    rows, on = picture.rows(MULTIPATH_MAP), _nodes_of(storage, picture)
-    found = []
-    for wwid in volumes_of(storage, model) if name in on else ():
-        everywhere = _uses(rows.get(wwid), on)
-        here = everywhere.get(name)
-        if here is not None:
-            found.append(
+    rows, nodes = view.rows(MULTIPATH_MAP), _nodes_of(storage, view)
+    volumes = []
+    for wwid in volumes_of(storage, model) if name in nodes else ():
+        by_node = _uses(rows.get(wwid), nodes)
+        local = by_node.get(name)
+        if local is not None:
+            volumes.append(
                 {
                     "volid": f"{storage_id}:{wwid}",
                     "wwid": wwid,
                     "alias": model.luns[wwid].alias,
                     "path": device_path(wwid),
-                    "size_bytes": here.pop("size_bytes"),
+                    "size_bytes": local.pop("size_bytes"),
                     "format": "raw",
-                    **here,
-                    "nodes": {other: {"state": v["state"], "used_by": v["used_by"]} for other, v in everywhere.items()},
+                    **local,
+                    "nodes": {other: {"state": v["state"], "used_by": v["used_by"]} for other, v in by_node.items()},
                 }
             )
-    return {"storage": storage_id, "node": name, "volumes": found}
+    return {"storage": storage_id, "node": name, "volumes": volumes}
 
 
 def _uses(row: Row | None, on: frozenset[str]) -> dict[str, dict[str, Any]]:
-    """State, users and size of a LUN on each node that has its map, as far as is known."""
-    found = {}
-    for name, shown in sorted(row.nodes.items()) if row is not None else ():
-        if name not in on or shown.cell is None or shown.cell.state == CellState.MISSING:
+    """Return the known state, users and size of a LUN on each of `nodes` that has its map."""
+    usage = {}
+    for name, effective in sorted(row.nodes.items()) if row is not None else ():
+        if name not in on or effective.cell is None or effective.cell.state == CellState.MISSING:
             continue
-        detail = shown.cell.read(MapDetail)
-        if shown.state in _MAP_STATES_THAT_ARE_THERE or (shown.state is CellState.PENDING and detail.path_list):
-            found[name] = {"state": shown.state.value, "used_by": detail.used_by or [], "size_bytes": detail.size_bytes or None}
-    return found
+        detail = effective.cell.read(MapDetail)
+        if effective.state in _MAP_STATES_THAT_ARE_THERE or (effective.state is CellState.PENDING and detail.path_list):
+            usage[name] = {"state": effective.state.value, "used_by": detail.used_by or [], "size_bytes": detail.size_bytes or None}
+    return usage
