@@ -1,1 +1,1 @@
-"""What the HTTP API offers, one module a subject."""
+"""The handlers of the HTTP API. Each module covers one subject and lists its routes in `OPERATIONS`."""

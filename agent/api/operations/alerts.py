@@ -1,4 +1,4 @@
-"""Trying this node's alerts."""
+"""The API operation that sends a test alert from this node."""
 
 from starlette.requests import Request
 from starlette.responses import Response

@@ -1,4 +1,4 @@
-"""How the cluster fares: its status, its nodes, what this one applies, and whether it answers."""
+"""API operations for the cluster status, nodes, apply, and the liveness and readiness probes."""
 
 from typing import Any
 
@@ -39,16 +39,16 @@ async def get_node_maps(node: Node, request: Request) -> Response:
 
 
 def maps_document(node: Node, name: str) -> dict[str, Any]:
-    """A node's maps as the matrix shows them: those of a node that is not heard are unknown, with what it said last beside it."""
-    picture = node.picture
-    reporter = picture.reporters()[name]
+    """Return a node's maps as the matrix shows them. Those of an unreachable node are unknown, and include the last report."""
+    view = node.picture
+    freshness = view.reporters()[name]
     maps = []
-    for wwid, row in picture.rows(MULTIPATH_MAP).items():
-        judged = row.nodes.get(name)
-        if judged is not None and judged.cell is not None:
-            cell = judged.cell.whole()
-            silent = show_cell(cell, reporter, expected=False, settled=True) if reporter is not Reporter.FRESH else None
-            shown = silent or ShownCell(judged.state, judged.reasons, cell)
+    for wwid, row in view.rows(MULTIPATH_MAP).items():
+        diagnosed = row.nodes.get(name)
+        if diagnosed is not None and diagnosed.cell is not None:
+            cell = diagnosed.cell.whole()
+            outdated = show_cell(cell, freshness, expected=False, settled=True) if freshness is not Reporter.FRESH else None
+            effective = outdated or ShownCell(diagnosed.state, diagnosed.reasons, cell)
             detail = cell.read(MapDetail)
             maps.append(
                 {
@@ -57,11 +57,11 @@ def maps_document(node: Node, name: str) -> dict[str, Any]:
                     "vendor": detail.vendor or None,
                     "product": detail.product or None,
                     "size_bytes": detail.size_bytes or None,
-                    **cell_json(shown, picture.seq(name, MULTIPATH_MAP, wwid)),
+                    **cell_json(effective, view.seq(name, MULTIPATH_MAP, wwid)),
                     **map_json(cell),
                 }
             )
-    return {"node": name, "reporter": reporter.value, "age_seconds": picture.age_seconds(name), "maps": maps}
+    return {"node": name, "reporter": freshness.value, "age_seconds": view.age_seconds(name), "maps": maps}
 
 
 def _node_name(node: Node, request: Request) -> str:
@@ -71,12 +71,12 @@ def _node_name(node: Node, request: Request) -> str:
     return name
 
 
-# -- apply, the rest --------------------------------------------------------------------------------------------------
+# -- apply, tracing and probes ----------------------------------------------------------------------------------------
 
 
 async def get_render(node: Node, request: Request) -> Response:
-    wanted = request.query_params.get("node", node.birth.name)
-    return json_response(await (node.host.render() if wanted == node.birth.name else rendered_for(node.picture, wanted)))
+    name = request.query_params.get("node", node.birth.name)
+    return json_response(await (node.host.render() if name == node.birth.name else rendered_for(node.picture, name)))
 
 
 async def get_apply(node: Node, _: Request) -> Response:
@@ -92,7 +92,10 @@ async def post_forced_apply(node: Node, _: Request) -> Response:
 
 
 async def get_trace(node: Node, request: Request) -> Response:
-    """When edits were committed and health was taken here: CLOCK_MONOTONIC nanoseconds, to measure how fast changes spread on a host."""
+    """Return when edits were committed and health was received here, for measuring propagation delay between nodes on one host.
+
+    Times are CLOCK_MONOTONIC nanoseconds.
+    """
     after = whole(request, "after", 0, 2**53, least=0)
     entries = [t for t in node.runner.traces if t.cursor > after]
     return json_response(
@@ -105,7 +108,7 @@ async def get_healthz(_: Node, __: Request) -> Response:
 
 
 async def get_readyz(node: Node, _: Request) -> Response:
-    """Ready: this node knows its own membership, so what it answers is the cluster's word and not an empty page."""
+    """Report readiness. A node is ready once it knows its own membership, so that it serves the cluster's state and not an empty one."""
     engine = node.runner.engine
     if engine.name_taken:
         node.runner.require_writable()  # The other holder of the name may be this node with other keys.

@@ -1,4 +1,4 @@
-"""Operations on the configuration: the document, its entries, edits."""
+"""API operations that read and change the configuration, as a whole document or entry by entry."""
 
 from collections.abc import Callable, Mapping
 from typing import Annotated, Any
@@ -48,7 +48,7 @@ DEFAULTS_ID = "global"
 
 
 class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
-    """One entry of a document."""
+    """One entry of the configuration."""
 
     type: str
     id: str
@@ -56,14 +56,14 @@ class SectionBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DocumentBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A whole document."""
+    """The complete configuration."""
 
     sections: list[SectionBody]
     reason: Reason = ""
 
 
 class PatchBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A change of one entry: only what is named changes."""
+    """A change to one entry. Options that are not listed are kept."""
 
     set: Values = {}
     delete: list[str] = []
@@ -88,7 +88,7 @@ class StorageBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
-    """The change of one entry within an edit; `remove` takes the whole entry away, `new` refuses one that is there by any name."""
+    """A change to one entry within an edit. `remove` deletes the entry. With `new`, the entry must not exist under any name."""
 
     key: str
     set: Values = {}
@@ -98,7 +98,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class EditBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Several entries in one edit, all or nothing."""
+    """Changes to several entries, applied atomically in one edit."""
 
     changes: Annotated[list[ChangeBody], Meta(max_length=limit("edit_keys"))]
     reason: Reason = ""
@@ -124,33 +124,33 @@ async def get_config(node: Node, request: Request) -> Response:
 
 async def put_config(node: Node, request: Request) -> Response:
     digest = digest_of(request)
-    by_text = sends_text(request)
-    if by_text:
+    is_text = sends_text(request)
+    if is_text:
         text, reason = await body_text(request, own_words), reason_of(request)
-        document, told = await read_aside(_read, text)
+        document, lines = await read_aside(_read, text)
     else:
         body = await body_as(request, DocumentBody, most=limit("document_request_bytes"))
         large = len(body.sections) > AT_ONCE
-        document, reason, told = await aside(_document, body.sections) if large else _document(body.sections), body.reason, {}
+        document, reason, lines = await aside(_document, body.sections) if large else _document(body.sections), body.reason, {}
     try:
-        with placed(lambda: places_by_wwid(told, node.picture)):
-            written = await node.writer.replace(
+        with placed(lambda: places_by_wwid(lines, node.picture)):
+            result = await node.writer.replace(
                 document,
                 Expected(config=digest),
                 reason=reason,
                 dry_run=flag(request, "dry_run"),
-                may_empty=not by_text,  # `"sections": []` says it by name; a text that is empty says nothing
-                known=True,  # it may be one that was saved
+                may_empty=not is_text,  # `"sections": []` is an explicit request, but an empty text may be an accident
+                known=True,  # the document may be a saved copy of an earlier configuration
             )
-    except Refused as fault:
-        if by_text and any(problem.code == "unknown-storage-type" for problem in fault.problems):  # Proxmox VE's file has the same form
-            fault.hint = await aside(instead, text, Kind.SECTION_CONFIG) or fault.hint
+    except Refused as error:
+        if is_text and any(problem.code == "unknown-storage-type" for problem in error.problems):  # storage.cfg has the same syntax
+            error.hint = await aside(instead, text, Kind.SECTION_CONFIG) or error.hint
         raise
-    return json_response(written.json(), etag(written.digest))
+    return json_response(result.json(), etag(result.digest))
 
 
 def _read(text: str) -> tuple[Document, Mapping[tuple[str, str], int]]:
-    """The document that a text holds, and the lines of its sections and options."""
+    """Parse a text into a document, and return it with the line numbers of its sections and options."""
     parsed = parse(text)
     if parsed.issues:
         raise InvalidText(all_issues(parsed), hint=instead(text, Kind.SECTION_CONFIG))
@@ -161,11 +161,11 @@ async def post_edits(node: Node, request: Request) -> Response:
     digest = digest_of(request)
     body = await body_as(request, EditBody)
 
-    def make(document: Document) -> dict[str, Options | None]:
+    def compute_changes(document: Document) -> dict[str, Options | None]:
         changes: dict[str, Options | None] = {}
         for change in body.changes:
             key = _config_key(node, change)
-            if key in changes and not (change.remove and changes[key] is None):  # one LUN may go by two names
+            if key in changes and not (change.remove and changes[key] is None):  # two names may refer to the same LUN
                 raise UsageError(f"changes: {key} is named twice", code="malformed")
             if change.remove:
                 _present(document, key)
@@ -176,7 +176,7 @@ async def post_edits(node: Node, request: Request) -> Response:
                 changes[key] = _patched(document.get(key), key, change.set, change.delete)
         return changes
 
-    return await _change(node, request, make, digest, body.reason)
+    return await _change(node, request, compute_changes, digest, body.reason)
 
 
 def _document(sections: list[SectionBody]) -> dict[str, dict[str, str]]:
@@ -259,8 +259,8 @@ async def delete_wwid(node: Node, request: Request) -> Response:
 
 
 def _lun_key(node: Node, text: str, *, writing: bool = True) -> str:
-    """The key of the LUN that a text names, however it does; UsageError `not-found` if it is not allow-listed."""
-    if WWID_PREFIX + text in node.picture.config.document:  # a section's own letters go before all other names
+    """Return the key of the LUN with this WWID or other name. Raises UsageError `not-found` if it is not on the allow-list."""
+    if WWID_PREFIX + text in node.picture.config.document:  # an exact section name takes precedence over all other names
         return WWID_PREFIX + text
     names = lun_names(node.picture)
     wwid = names.existing(text, writing=writing)
@@ -305,7 +305,7 @@ async def delete_storage(node: Node, request: Request) -> Response:
 
 
 async def _patch(node: Node, request: Request, key_of: Callable[[], str]) -> Response:
-    """`key_of()` is asked in the state that the write is made from."""
+    """Patch one entry. `key_of()` is evaluated in the state that the write is based on."""
     digest = digest_of(request)
     body = await body_as(request, PatchBody)
 
@@ -328,10 +328,10 @@ async def _delete(node: Node, request: Request, key_of: Callable[[], str]) -> Re
 
 
 async def _change(node: Node, request: Request, change: Change, digest: str, reason: str) -> Response:
-    """The edit that `change` makes of the document that the digest is of."""
+    """Write the changes that `change` computes from the document with this digest, and return the response."""
     check_preview(request)
-    written = await node.writer.change(change, Expected(config=digest), reason=reason, dry_run=flag(request, "dry_run"))
-    return json_response({**written.json(), **await previewed(node, request, written)}, etag(written.digest))
+    result = await node.writer.change(change, Expected(config=digest), reason=reason, dry_run=flag(request, "dry_run"))
+    return json_response({**result.json(), **await previewed(node, request, result)}, etag(result.digest))
 
 
 def _lun(key: str, config: ConfigView) -> dict[str, Any]:
@@ -348,7 +348,7 @@ def _keys(config: ConfigView, prefix: str) -> list[str]:
 
 
 def _config_key(node: Node, change: ChangeBody) -> str:
-    """The key of a change, of a LUN by its WWID."""
+    """Return the key that a change refers to, with a LUN's name resolved to its WWID."""
     if not is_config_key(change.key):
         raise UsageError(f"key {change.key[:80]!r} is none: it must be `defaults`, `wwid/<WWID>` or `storage/<id>`", code="malformed")
     if not change.key.startswith(WWID_PREFIX) or change.key in node.picture.config.document:
@@ -374,7 +374,7 @@ def _not_allowed(wwid: str, hint: str) -> UsageError:
 
 
 def _added(node: Node, document: Document, key: str, options: Options) -> Options:
-    """The options of a new section. One that is there with just these, however they are written, stays; else UsageError `exists`."""
+    """Return the options of a new section. Raises UsageError `exists` if the section exists with options that are not equivalent."""
     if key in document and canonical({key: storages_by_wwid({key: options}, node.picture)[key] or {}}).get(key) != document[key]:
         kind, _, name = key.partition("/")
         message = f"LUN {name} is on the allow-list already" if kind == "wwid" else f"there is a storage {name!r} already"
@@ -392,7 +392,7 @@ def _patched(options: Options | None, key: str, set_: Values, delete: list[str])
 
 
 def _could_have(options: Options | None, key: str, name: str) -> bool:
-    """Whether a section is there and takes this option: removing it again is no fault, but a slip of the pen is."""
+    """Return whether the section exists and supports this option. Deleting an unset option is allowed, but a typo is an error."""
     if options is None:
         return False
     scope = storage_scope(options.get("type", "")) if key.startswith(STORAGE_PREFIX) else Scope(key.partition("/")[0])

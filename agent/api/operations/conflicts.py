@@ -1,4 +1,4 @@
-"""Operations on conflicts: what concurrent edits left, and how it is settled."""
+"""API operations that list and resolve conflicts between concurrent edits."""
 
 from functools import reduce
 from typing import Any
@@ -22,7 +22,7 @@ from store.replica.clocks import Vector, meet
 
 
 class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
-    """The end of a conflict: `dots` as shown, and either the 1-based `take` among them or a `value` (null deletes)."""
+    """A conflict resolution: the `dots` as listed, and either `take` (a position among them, from 1) or a `value` (null deletes)."""
 
     dots: list[str]
     take: int | None = None
@@ -31,13 +31,13 @@ class ResolveBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def get_conflicts(node: Node, _: Request) -> Response:
-    """The siblings of each key, and what the key was in the state that all their writers had seen."""
+    """List the siblings of each conflicting key, and the key's value in the last state that all their authors had seen."""
     replica = node.runner.engine.replica
-    fold = replica.fold
+    registers = replica.fold
     conflicts: list[dict[str, Any]] = []
     common: dict[str, Vector] = {}
-    for key in fold.conflicts:
-        winner = fold.winner(key)
+    for key in registers.conflicts:
+        winner = registers.winner(key)
         siblings = [
             {
                 "dot": str(s.dot),
@@ -49,28 +49,28 @@ async def get_conflicts(node: Node, _: Request) -> Response:
                 "value": None if s.value is None else dict(s.value),
                 "winner": s == winner,
             }
-            for s in fold.siblings(key)
+            for s in registers.siblings(key)
         ]
-        conflicts.append({"key": key, "siblings": siblings, "why_applied": why_applied(fold, key)})
-        edits = [replica.signed(s.dot) for s in fold.siblings(key)]
+        conflicts.append({"key": key, "siblings": siblings, "why_applied": why_applied(registers, key)})
+        edits = [replica.signed(s.dot) for s in registers.siblings(key)]
         contexts = [signed.edit.context for signed in edits if signed is not None]
         if len(contexts) == len(edits):
             common[key] = reduce(meet, contexts)
     before = await node.history.at(common) if common else {}
-    return json_response({"conflicts": [each | {"ancestor": _ancestor(before.get(each["key"]))} for each in conflicts]})
+    return json_response({"conflicts": [conflict | {"ancestor": _ancestor(before.get(conflict["key"]))} for conflict in conflicts]})
 
 
-def _ancestor(found: Before | None) -> dict[str, Any]:
-    """The common ancestor of a key's values; `known` is false if nobody here can tell any more."""
-    if found is None or not found.known:
+def _ancestor(ancestor: Before | None) -> dict[str, Any]:
+    """Return the common ancestor of a key's values as JSON. `known` is false if this node can no longer reconstruct it."""
+    if ancestor is None or not ancestor.known:
         return {"known": False, "value": None}
-    return {"known": True, "value": None if found.value is None else dict(found.value)}
+    return {"known": True, "value": None if ancestor.value is None else dict(ancestor.value)}
 
 
 def _key(node: Node, text: str) -> str:
-    """The key that a text names: itself if it is in conflict, else that of the LUN that it names."""
-    fold = node.runner.engine.replica.fold
-    if fold.in_conflict(text) or not text.startswith(WWID_PREFIX):
+    """Return the key to resolve: the text itself if that key is in conflict, otherwise with a LUN's name resolved to its WWID."""
+    registers = node.runner.engine.replica.fold
+    if registers.in_conflict(text) or not text.startswith(WWID_PREFIX):
         return text
     return WWID_PREFIX + lun_names(node.picture).existing(text.removeprefix(WWID_PREFIX), writing=True)
 
@@ -82,10 +82,10 @@ async def post_resolve(node: Node, request: Request) -> Response:
             f"`take` and `value` are {'both' if body.take is not None else 'neither'} given: one of the two settles it", code="malformed"
         )
     value = option_texts(body.value) if isinstance(body.value, dict) else None
-    written = await node.writer.resolve(
+    result = await node.writer.resolve(
         _key(node, request.path_params["key"]), body.dots, take=body.take, value=value, reason=body.reason, dry_run=flag(request, "dry_run")
     )
-    return json_response(written.json())
+    return json_response(result.json())
 
 
 OPERATIONS = (

@@ -1,4 +1,4 @@
-"""The operations that end a "data at risk" error of a LUN: confirming that it is one disk, and accepting its smaller size."""
+"""API operations that clear a LUN's "data at risk" error by confirming that it is one disk or accepting its smaller size."""
 
 from typing import Annotated
 
@@ -38,24 +38,24 @@ class AcceptSizeBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 async def post_confirm_disk(node: Node, request: Request) -> Response:
-    """The answer lists the confirmed values as `shown`, and what each node reports as `nodes`."""
+    """Confirm a disk. The response lists the confirmed values as `shown`, and each node's report as `nodes`."""
     body, dry_run = await body_as(request, ConfirmDiskBody), flag(request, "dry_run")
     wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
     shown = Confirmation(frozenset(body.shown.serials), frozenset(body.shown.products)) if body.shown else None
-    done = await confirm_disk(node.picture, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
-    nodes = {name: {key: sorted(values) for key, values in identity_of([disk])._asdict().items()} for name, disk in done.disks.items()}
-    confirmed = {key: sorted(values) for key, values in done.confirmation._asdict().items()}
-    edit = str(done.edit) if done.edit else None
+    result = await confirm_disk(node.picture, node.writer, wwid, shown=shown, reason=body.reason, dry_run=dry_run)
+    nodes = {name: {key: sorted(values) for key, values in identity_of([disk])._asdict().items()} for name, disk in result.disks.items()}
+    confirmed = {key: sorted(values) for key, values in result.confirmation._asdict().items()}
+    edit = str(result.edit) if result.edit else None
     return json_response({"wwid": wwid, "shown": confirmed, "nodes": nodes, "edit": edit, "dry_run": dry_run})
 
 
 async def post_accept_size(node: Node, request: Request) -> Response:
-    """The answer has the accepted `size_bytes`, and the current size of each node's map as `map_sizes`. No map is resized."""
+    """Accept a smaller size without resizing any map. The response has `size_bytes`, and each node's map size as `map_sizes`."""
     body, dry_run = await body_as(request, AcceptSizeBody), flag(request, "dry_run")
     wwid = lun_names(node.picture).existing(request.path_params["wwid"], writing=True)
-    done = await accept_size(node.picture, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
-    edit = str(done.edit) if done.edit else None
-    return json_response({"wwid": wwid, "size_bytes": done.size, "map_sizes": done.map_sizes, "edit": edit, "dry_run": dry_run})
+    result = await accept_size(node.picture, node.writer, wwid, shown=body.size_bytes, reason=body.reason, dry_run=dry_run)
+    edit = str(result.edit) if result.edit else None
+    return json_response({"wwid": wwid, "size_bytes": result.size, "map_sizes": result.map_sizes, "edit": edit, "dry_run": dry_run})
 
 
 OPERATIONS = (

@@ -1,4 +1,4 @@
-"""The dump: all that support asks for, as one document. What takes long is made only for those who name it."""
+"""The API operation that dumps the node's state as one document for support. Expensive sections are included only on request."""
 
 import asyncio
 import inspect
@@ -35,18 +35,18 @@ async def _status(node: Node) -> msgspec.Raw:
 
 
 async def _maps(node: Node) -> dict[str, Any]:
-    """Node by node, this one first; between two of them everything else gets its turn."""
-    picture = node.picture
+    """Return the maps of each node, starting with this one. Yields to the event loop between nodes."""
+    view = node.picture
     nodes, left_out, size = [], [], 0
-    for name in sorted(picture.node_names(), key=lambda name: name != node.birth.name):
+    for name in sorted(view.node_names(), key=lambda name: name != node.birth.name):
         await asyncio.sleep(0)
-        await picture.refreshed()
-        if size >= limit("dump_maps_bytes") or name not in picture.reporters():
+        await view.refreshed()
+        if size >= limit("dump_maps_bytes") or name not in view.reporters():
             left_out.append(name)
             continue
         document = maps_document(node, name)
         for entry in document["maps"]:
-            cell = picture.cell(name, MULTIPATH_MAP, entry["wwid"]) if document["reporter"] == Reporter.FRESH.value else None
+            cell = view.cell(name, MULTIPATH_MAP, entry["wwid"]) if document["reporter"] == Reporter.FRESH.value else None
             users = cell.read(MapDetail).used_by if cell is not None else None
             entry["used_by"] = None if users is msgspec.UNSET else users
         text = msgspec.json.encode(document)
@@ -56,13 +56,13 @@ async def _maps(node: Node) -> dict[str, Any]:
 
 
 async def _events(node: Node) -> list[msgspec.Raw]:
-    found: list[msgspec.Raw] = []
+    events: list[msgspec.Raw] = []
     since, last = 0, node.events.newest
     while since < last:
         page = await node.events.read(since, limit("events_in_memory"))
-        found += [msgspec.Raw(event.json()) for event in page.events]
+        events += [msgspec.Raw(event.json()) for event in page.events]
         since = max(page.next, since + 1)
-    return found
+    return events
 
 
 async def _history(node: Node) -> dict[str, Any]:
@@ -80,8 +80,8 @@ async def _rollout(node: Node) -> dict[str, Any] | None:
 
 def _findings(node: Node) -> list[dict[str, Any]]:
     cluster = judgement(node).findings
-    told = {(each.code, each.message) for each in cluster}
-    return [each.json() for each in (*cluster, *(own for own in diagnose(node) if (own.code, own.message) not in told))]
+    reported = {(finding.code, finding.message) for finding in cluster}
+    return [finding.json() for finding in (*cluster, *(local for local in diagnose(node) if (local.code, local.message) not in reported))]
 
 
 def _versions(node: Node) -> dict[str, Any]:
@@ -95,7 +95,7 @@ def _versions(node: Node) -> dict[str, Any]:
 
 _QUICK: dict[str, Callable[[Node], Any]] = {
     "schema": lambda _: SCHEMA,
-    "status": _status,  # the only one of these that waits, and first: so all are of one moment
+    "status": _status,  # the only one of these that awaits, so it comes first and all sections reflect the same moment
     "config": lambda node: node.picture.config.text,
     "overrides": lambda node: node.picture.config.overrides,
     "acks": lambda node: {key: dict(options) for key, (_, options) in node.picture.config.acks.items()},
@@ -129,15 +129,15 @@ def _chosen(text: str | None) -> list[str]:
 
 
 async def get_dump(node: Node, request: Request) -> Response:
-    """A database that fails costs only the sections that are read from it: then a dump is needed most."""
+    """Return the dump. A failing database omits only the sections that depend on it, because a dump is needed most in that case."""
     document: dict[str, Any] = {}
     for name in _chosen(request.query_params.get("sections")):
         try:
-            made = _SECTIONS[name](node)
-            document[name] = await made if inspect.isawaitable(made) else made
-        except UnavailableError as fault:
+            section = _SECTIONS[name](node)
+            document[name] = await section if inspect.isawaitable(section) else section
+        except UnavailableError as error:
             document[name] = None
-            document.setdefault("unavailable", {})[name] = fault.message
+            document.setdefault("unavailable", {})[name] = error.message
     return Response(without_keys(bytes(json_response(document).body)), media_type="application/json")
 
 

@@ -1,4 +1,4 @@
-"""Operations on the event log: a page of it, or all that comes as a stream of server-sent events."""
+"""The API operation that reads the event log, either one page at a time or as a stream of server-sent events."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -21,13 +21,13 @@ from store.limits import limit
 
 HEARTBEAT_SECONDS = 5
 MATRIX_GAP_SECONDS = 0.1
-"""The least time between two words of the matrix to one reader; the first comes at once."""
+"""The minimum interval between two matrix notifications to one client. The first is sent immediately."""
 PAGE = 100
 MOST_CURSOR = 2**53
 
 
 async def _told(node: Node, since: int | None, *, matrix: bool) -> AsyncGenerator[bytes, None]:
-    """What happens, as it is sent. With `matrix` it is told too whenever the matrix has another version."""
+    """Yield encoded events as they occur. With `matrix`, also yield a notification whenever the matrix version changes."""
     version = matrix_version(node)
     if matrix:
         yield _matrix(version)
@@ -38,8 +38,8 @@ async def _told(node: Node, since: int | None, *, matrix: bool) -> AsyncGenerato
         for event in page.events:
             yield sent_event(event.json().decode(), kind=event.kind, cursor=event.cursor)
         since = page.next
-        if matrix and (now := matrix_version(node)) != version:
-            version = now
+        if matrix and (current := matrix_version(node)) != version:
+            version = current
             yield _matrix(version)
             await asyncio.sleep(MATRIX_GAP_SECONDS)
 
@@ -53,16 +53,16 @@ async def get_events(node: Node, request: Request) -> Response:
     if TYPE in request.headers.get("accept", ""):
         since = _last_event_id(request) if "last-event-id" in request.headers else _since(request)
         whole(request, "limit", PAGE, limit("events_in_memory"))
-        told = _told(node, since, matrix=flag(request, "matrix"))
-        place = events.following(await _holder(node, request.state.client))
-        return EventStream(told, place, beat_seconds=HEARTBEAT_SECONDS, send_seconds=limit("event_send_seconds"))
+        stream = _told(node, since, matrix=flag(request, "matrix"))
+        slot = events.following(await _holder(node, request.state.client))
+        return EventStream(stream, slot, beat_seconds=HEARTBEAT_SECONDS, send_seconds=limit("event_send_seconds"))
     page = await events.read(_since(request), whole(request, "limit", PAGE, limit("events_in_memory")))
-    found = [msgspec.Raw(event.json()) for event in page.events]
-    return json_response({"events": found, "next": page.next, "gap": page.gap, "newest": events.newest})
+    encoded = [msgspec.Raw(event.json()) for event in page.events]
+    return json_response({"events": encoded, "next": page.next, "gap": page.gap, "newest": events.newest})
 
 
 async def _holder(node: Node, client: Client) -> Holder:
-    """Whose share a stream is of; a reader's while the admin group is not known."""
+    """Return the quota holder that a stream is charged to. While the admin group is unknown, its members count as readers."""
     holder = holder_of(client, None)
     if holder.rank is not Rank.OWNER:
         with suppress(UnavailableError):

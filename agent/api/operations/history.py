@@ -1,4 +1,4 @@
-"""Operations on what was written: the edits, undoing one, and how far one has come."""
+"""API operations that list past edits, revert an edit and report an edit's rollout."""
 
 import msgspec
 from starlette.requests import Request
@@ -15,7 +15,7 @@ MOST_PAGE = 1_000
 
 
 class RevertBody(msgspec.Struct, forbid_unknown_fields=True):
-    """The undoing of an edit."""
+    """A request to revert an edit."""
 
     reason: Reason = ""
 
@@ -28,16 +28,16 @@ async def get_history(node: Node, request: Request) -> Response:
 
 
 async def get_edit(node: Node, request: Request) -> Response:
-    """The entity tag is the digest that a revert of this edit is to be made from."""
-    found = await node.history.one(request.path_params["edit"])
-    return json_response(found, etag(found["digest"]))
+    """Return one edit. The entity tag is the digest that a revert of this edit must send in `If-Match`."""
+    edit = await node.history.one(request.path_params["edit"])
+    return json_response(edit, etag(edit["digest"]))
 
 
 async def post_revert(node: Node, request: Request) -> Response:
     digest = digest_of(request)
     body = await body_as(request, RevertBody)
-    written = await node.history.revert(request.path_params["edit"], digest, reason=body.reason, dry_run=flag(request, "dry_run"))
-    return json_response(written.json(), etag(written.overrides_digest if written.changed == ("overrides",) else written.digest))
+    result = await node.history.revert(request.path_params["edit"], digest, reason=body.reason, dry_run=flag(request, "dry_run"))
+    return json_response(result.json(), etag(result.overrides_digest if result.changed == ("overrides",) else result.digest))
 
 
 async def get_rollout(node: Node, request: Request) -> Response:

@@ -1,4 +1,4 @@
-"""The operation that takes over a configuration file from elsewhere."""
+"""The API operation that imports an existing configuration file."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -28,9 +28,9 @@ from store.errors import UsageError
 
 
 async def post_import(node: Node, request: Request) -> Response:
-    """Write what a file says, whatever of the known kinds it is; `notes` of the answer tell what it made of each line.
+    """Import a file in any supported format. The response's `notes` explain how each line was handled.
 
-    Everything is brought into the configuration: what the file does not speak of stays.
+    The file is merged into the configuration. Settings that it does not mention are kept.
     """
     digest = digest_of(request)
     text = await body_undecided(request)
@@ -41,56 +41,56 @@ async def post_import(node: Node, request: Request) -> Response:
     config, hosts, models = node.picture.config, node.writer.hosts.at_present(), node.picture.models
     before = config.model
     with _told_as(kind):
-        found = await read_aside(lambda text: read_file(kind, text, len(config.members)), text)
+        parsed = await read_aside(lambda text: read_file(kind, text, len(config.members)), text)
         node.writer.check_digests(Expected(config=digest))
-        if isinstance(found, Sections):
-            if not found.sections:
+        if isinstance(parsed, Sections):
+            if not parsed.sections:
                 raise NoSection("there is no section in it: nothing to take over", "")
-            changes, kept = merged(headers_by_wwid(found.sections, node.picture), config.document)
-            notes: Sequence[Problem] = (*found.notes, *kept, *found.staying(changes, config.document))
+            changes, merge_notes = merged(headers_by_wwid(parsed.sections, node.picture), config.document)
+            notes: Sequence[Problem] = (*parsed.notes, *merge_notes, *parsed.staying(changes, config.document))
         else:
-            changes, notes = await aside(found, config.document, hosts, models)
+            changes, notes = await aside(parsed, config.document, hosts, models)
             if kind in (Kind.BINDINGS, Kind.WWIDS) and notes and not changes:
                 raise Refused([replace(note, severity=Severity.ERROR) for note in notes])
-        places = found.places if isinstance(found, Sections) else {}
+        places = parsed.places if isinstance(parsed, Sections) else {}
         with placed(lambda: places_by_wwid(places, node.picture)):
-            written = await node.writer.change(
+            result = await node.writer.change(
                 changes,
                 Expected(config=digest, overrides=config.overrides_digest if OVERRIDES in changes else None),
                 reason=reason_of(request),
                 dry_run=flag(request, "dry_run"),
-                known=isinstance(found, Sections),
+                known=isinstance(parsed, Sections),
             )
-    changed = await aside(lambda: [*_changed(before, models(written.after, config.order), hosts)])
+    changed = await aside(lambda: [*_changed(before, models(result.after, config.order), hosts)])
     notes = (*notes, *changed)
-    told = {"format": kind.code, "format_words": kind.words, "notes": [problem_json(note) for note in notes]}
-    return json_response(written.json() | told, etag(written.digest))
+    details = {"format": kind.code, "format_words": kind.words, "notes": [problem_json(note) for note in notes]}
+    return json_response(result.json() | details, etag(result.digest))
 
 
 def _changed(before: Model, after: Model, hosts: Hosts) -> Iterator[Problem]:
-    """The LUNs for which something else holds than before, as far as this node knows."""
-    found, more = named(effects(before, after, hosts))
-    for effect in found:
+    """Yield a note for each LUN whose effective settings change, as far as this node knows."""
+    listed, more = named(effects(before, after, hosts))
+    for effect in listed:
         yield Problem("import-changes", WWID_PREFIX + effect.wwid, str(effect), severity=Severity.INFO)
     if more:
         yield Problem("import-changes", "", f"and {more} more LUNs", severity=Severity.INFO)
 
 
 def _of_no_kind(text: str) -> NoSection:
-    """The refusal of a text that is no file of a known kind."""
+    """Return the error for a text that is not in any supported format."""
     if not any(line.strip() and not line.lstrip().startswith("#") for line in text.splitlines()):
         return NoSection("there is nothing in it, or only comments: nothing to take over", "")
-    known = ", ".join(kind.words for kind in Kind)
-    return NoSection("neither a multipath.conf nor a SectionConfig file, nor any other that is known here", f"known are {known}")
+    formats = ", ".join(kind.words for kind in Kind)
+    return NoSection("neither a multipath.conf nor a SectionConfig file, nor any other that is known here", f"known are {formats}")
 
 
 @contextmanager
 def _told_as(kind: Kind) -> Iterator[None]:
-    """Say of a file that is refused what it was taken for."""
+    """Add the detected file format to the hint of any UsageError raised inside the block."""
     try:
         yield
-    except UsageError as fault:
-        fault.hint = "; ".join(filter(None, [fault.hint, f"the file was read as {kind.words}"]))
+    except UsageError as error:
+        error.hint = "; ".join(filter(None, [error.hint, f"the file was read as {kind.words}"]))
         raise
 
 

@@ -1,4 +1,4 @@
-"""LUNs: those that nobody has allowed yet, one with its paths, and which paths it should have."""
+"""API operations that scan for new LUNs, show a LUN and its paths, and accept changed paths."""
 
 import asyncio
 from typing import Annotated, Any
@@ -26,7 +26,10 @@ from store.health.matrix import ShownCell
 
 
 class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Take the paths seen now as the expected ones: on these nodes, or on all that see some; `shown` by node are accepted or nothing."""
+    """Accept the current paths as expected, on `nodes` or on all nodes that see a path.
+
+    With `shown`, the request is refused unless each node has exactly these paths.
+    """
 
     nodes: list[str] | None = None
     shown: dict[str, list[str]] | None = None
@@ -35,26 +38,31 @@ class AcceptBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class AdapterBody(msgspec.Struct, forbid_unknown_fields=True):
-    """With `shown`, as a dry run answered it, exactly what that told is accepted, or nothing."""
+    """With `shown` (the digest that a dry run returned), the request is refused unless it accepts exactly what that dry run listed."""
 
     shown: str | None = None
     reason: Annotated[str, Meta(max_length=4096)] = ""
 
 
 async def get_scan(node: Node, _: Request) -> Response:
-    """LUNs that some node sees and that are not allow-listed; `local` marks disks of the nodes alone, which may share a name."""
+    """List the LUNs that some node sees and that are not on the allow-list.
+
+    `local` marks the nodes' local disks, which may have the same identifier on different nodes.
+    """
     allowed = {wwid for wwid, lun in node.picture.config.model.luns.items() if lun.enabled}
     luns: dict[str, dict[str, Any]] = {}
     shared: set[str] = set()
     for name in node.picture.node_names():
-        for seen in node.picture.visible_luns(name):
-            if seen.wwid and seen.wwid not in allowed:
-                lun = luns.setdefault(seen.wwid, {"wwid": seen.wwid, "vendor": None, "product": None, "size_bytes": None, "nodes": {}})
-                for field, value in (("vendor", seen.vendor), ("product", seen.product), ("size_bytes", seen.size_bytes)):
+        for visible in node.picture.visible_luns(name):
+            if visible.wwid and visible.wwid not in allowed:
+                lun = luns.setdefault(
+                    visible.wwid, {"wwid": visible.wwid, "vendor": None, "product": None, "size_bytes": None, "nodes": {}}
+                )
+                for field, value in (("vendor", visible.vendor), ("product", visible.product), ("size_bytes", visible.size_bytes)):
                     lun[field] = lun[field] or value or None
-                lun["nodes"][name] = {"paths": seen.paths}
-                if not (is_local(seen.wwid, seen.paths) if seen.local is UNSET else seen.local):
-                    shared.add(seen.wwid)
+                lun["nodes"][name] = {"paths": visible.paths}
+                if not (is_local(visible.wwid, visible.paths) if visible.local is UNSET else visible.local):
+                    shared.add(visible.wwid)
     return json_response({"luns": [luns[wwid] | ({} if wwid in shared else {"local": True}) for wwid in sorted(luns)]})
 
 
@@ -63,43 +71,43 @@ def _named(node: Node, request: Request, *, writing: bool = False) -> tuple[str,
     text: str = request.path_params["wwid"]
     if text in node.picture.rows(NVME_SUBSYSTEM):
         return text, ""
-    if text not in node.picture.rows(MULTIPATH_MAP) and (found := find_namespace(node.picture, text)):
-        return found
+    if text not in node.picture.rows(MULTIPATH_MAP) and (namespace := find_namespace(node.picture, text)):
+        return namespace
     return lun_names(node.picture).existing(text, writing=writing), ""
 
 
 async def get_lun(node: Node, request: Request) -> Response:
     wwid, _ = _named(node, request)
     if (subsystem := node.picture.rows(NVME_SUBSYSTEM).get(wwid)) is not None:
-        problems = [found.json() for found in in_brief(subsystem.findings, str)]
+        problems = [finding.json() for finding in in_brief(subsystem.findings, str)]
         return json_response({"wwid": wwid, **subsystem_json(node.picture, subsystem), "findings": problems})
     row = node.picture.rows(MULTIPATH_MAP).get(wwid)
     if row is None:
         raise lun_names(node.picture).missing(request.path_params["wwid"])
     findings = in_brief(row.findings, lambda _: "")
-    return json_response({**lun_json(node, row), "findings": [found.json() for found in findings]})
+    return json_response({**lun_json(node, row), "findings": [finding.json() for finding in findings]})
 
 
 async def get_lun_paths(node: Node, request: Request) -> Response:
-    """A LUN's paths as each node told them last. A cell that is not known now still shows what was known last, and says so."""
+    """Return a LUN's paths as each node last reported them. A cell whose state is unknown shows the last report, marked as such."""
     wwid, _ = _named(node, request)
     kind = NVME_SUBSYSTEM if wwid in node.picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     row = node.picture.rows(kind).get(wwid)
     if row is None:
         raise lun_names(node.picture).missing(request.path_params["wwid"])
     nodes = {}
-    for name, shown in row.nodes.items():
-        found = shown.cell.whole() if shown.cell is not None else None
-        document = cell_json(ShownCell(shown.state, shown.reasons, found), node.picture.seq(name, kind, wwid))
+    for name, effective in row.nodes.items():
+        cell = effective.cell.whole() if effective.cell is not None else None
+        document = cell_json(ShownCell(effective.state, effective.reasons, cell), node.picture.seq(name, kind, wwid))
         age = node.picture.host_age_seconds(name)
-        nodes[name] = {**document, **map_json(found), "age_seconds": None if age is None else round(age, 1)}
+        nodes[name] = {**document, **map_json(cell), "age_seconds": None if age is None else round(age, 1)}
     return json_response({"kind": kind, "wwid": wwid, "nodes": nodes})
 
 
 async def post_accept(node: Node, request: Request) -> Response:
     body = await body_as(request, AcceptBody)
     wwid, namespace = _named(node, request, writing=True)
-    terms: dict[str, Any] = {
+    options: dict[str, Any] = {
         "by": node.birth.name,
         "reason": body.reason,
         "expires_seconds": body.expires_seconds,
@@ -111,9 +119,9 @@ async def post_accept(node: Node, request: Request) -> Response:
     if namespace:
         accepted = AcceptedPaths({}, {}, None)
     else:
-        accepted = await accept(node.picture, node.writer, wwid, body.nodes, shown=body.shown, **terms)
+        accepted = await accept(node.picture, node.writer, wwid, body.nodes, shown=body.shown, **options)
         losses = {name: lost for name, lost in losses.items() if name in accepted.paths}
-    dot = await accept_namespaces(node.writer, wwid, losses, **terms) or accepted.edit
+    dot = await accept_namespaces(node.writer, wwid, losses, **options) or accepted.edit
     namespaces = [{"node": name, "given_up": lost.entries, "remaining": lost.unlisted} for name, lost in losses.items()]
     return json_response(
         {
@@ -133,20 +141,20 @@ async def post_accept(node: Node, request: Request) -> Response:
 
 
 async def post_adapter(node: Node, request: Request) -> Response:
-    """The answer names each LUN with such paths, as `accepted` or as `left_out` with the reason."""
+    """Accept a replaced adapter. The response lists each affected LUN under `accepted`, or under `left_out` with the reason."""
     body, dry_run = await body_as(request, AdapterBody), flag(request, "dry_run")
     ports, baselines = await asyncio.to_thread(host_ports), await node.host.baselines()
-    done = await accept_adapter(node.picture, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
+    result = await accept_adapter(node.picture, node.writer, baselines, ports, reason=body.reason, shown=body.shown, dry_run=dry_run)
     luns = node.picture.config.model.luns
-    answer: dict[str, Any] = {"node": node.birth.name, "accepted": [], "left_out": []}
-    for wwid, each in done.luns.items():
-        named = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": each.new}
-        if each.obstacle:
-            answer["left_out"].append({**named, "gone": each.gone, "message": each.obstacle})
+    response: dict[str, Any] = {"node": node.birth.name, "accepted": [], "left_out": []}
+    for wwid, replacement in result.luns.items():
+        entry = {"wwid": wwid, "alias": (luns[wwid].alias or None) if wwid in luns else None, "new": replacement.new}
+        if replacement.obstacle:
+            response["left_out"].append({**entry, "gone": replacement.gone, "message": replacement.obstacle})
         else:
-            answer["accepted"].append({**named, "given_up": each.gone, "paths": each.kept})
-    edits = [str(dot) for dot in done.edits]
-    return json_response({**answer, "shown": done.shown, "edit": edits[-1] if edits else None, "edits": edits, "dry_run": dry_run})
+            response["accepted"].append({**entry, "given_up": replacement.gone, "paths": replacement.kept})
+    edits = [str(dot) for dot in result.edits]
+    return json_response({**response, "shown": result.shown, "edit": edits[-1] if edits else None, "edits": edits, "dry_run": dry_run})
 
 
 OPERATIONS = (

@@ -1,4 +1,4 @@
-"""The matrix: every resource on every node, and where a resource is named by a person."""
+"""The API operation that returns the matrix (each resource's health on each node), with filters, paging and incremental updates."""
 
 import base64
 import binascii
@@ -22,38 +22,36 @@ _FILTERS = ("kind", "state", "node", "resource")
 
 
 def matrix_version(node: Node) -> str:
-    """The version of the matrix, of this process's epoch."""
+    """Return the matrix version, prefixed with this process's boot epoch."""
     return f"{node.runner.engine.identity.epoch}.{node.picture.version}"
 
 
 async def get_matrix(node: Node, request: Request) -> Response:
-    """Rows are encoded once for as long as they do not change; the entity tag is the version, so an unchanged matrix costs no body."""
-    picture, query = node.picture, request.query_params
+    """Return the matrix. Encoded rows are cached until they change. The entity tag is the version, so an unchanged matrix gets a 304."""
+    view, query = node.picture, request.query_params
     tag = f'"{matrix_version(node)}"'
     if request.headers.get("if-none-match") == tag:
         return Response(status_code=304, headers={"etag": tag})
-    await picture.refreshed()
-    version, keys = matrix_version(node), picture.row_keys()
+    await view.refreshed()
+    version, keys = matrix_version(node), view.row_keys()
     filters = {name: query[name] for name in _FILTERS if name in query}
-    following = None
+    next_cursor = None
     changes: dict[str, Any] = {}
     if "changed_since" in query:
         keys, changes = _changed(node, request, keys)
     if filters:
         keys = _filtered(node, keys, filters)
     if "limit" in query or "cursor" in query:
-        keys, following = _page(keys, whole(request, "limit", 1000, limit("luns_per_node")), query.get("cursor"))
-    reporters = {
-        name: {"state": reporter.value, "age_seconds": picture.age_seconds(name)} for name, reporter in picture.reporters().items()
-    }
-    head = msgspec.json.encode({"version": version, "kinds": list(KINDS), "next": following, "reporters": reporters, **changes})
-    rows = picture.brief_rows(keys) if flag(request, "brief") else picture.encoded_rows(keys)
+        keys, next_cursor = _page(keys, whole(request, "limit", 1000, limit("luns_per_node")), query.get("cursor"))
+    reporters = {name: {"state": freshness.value, "age_seconds": view.age_seconds(name)} for name, freshness in view.reporters().items()}
+    head = msgspec.json.encode({"version": version, "kinds": list(KINDS), "next": next_cursor, "reporters": reporters, **changes})
+    rows = view.brief_rows(keys) if flag(request, "brief") else view.encoded_rows(keys)
     body = await joined(head[:-1] + b',"resources":[', rows, b"]}")
     return Response(body, 200, etag(version), "application/json")
 
 
 def _changed(node: Node, request: Request, keys: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], dict[str, Any]]:
-    """The rows that came or changed since a version, and which are gone; all rows if that is not known."""
+    """Return the rows added or changed since a version, and those removed. Returns all rows if the changes are not known."""
     for name in ("state", "node", "resource", "limit", "cursor"):
         if name in request.query_params:
             raise UsageError(f"{name} is given beside changed_since, which tells of all rows", code="malformed")
@@ -80,8 +78,8 @@ def _filtered(node: Node, keys: list[tuple[str, str]], filters: dict[str, str]) 
             raise UsageError(f"there is no kind {kind[:40]!r}: there are {', '.join(KINDS)}", code="malformed")
         keys = [key for key in keys if key[0] == kind]
     if (resource := filters.get("resource")) is not None:
-        named = resource if any(key[1] == resource for key in keys) else lun_names(node.picture).existing(resource)
-        keys = [key for key in keys if key[1] == named]
+        resolved = resource if any(key[1] == resource for key in keys) else lun_names(node.picture).existing(resource)
+        keys = [key for key in keys if key[1] == resolved]
     name, state = filters.get("node"), filters.get("state")
     if name is not None and name not in node.picture.reporters():
         raise UsageError(f"node {name[:80]!r}: there is no such node", code="malformed", hint="see `pathmesh node ls`")
@@ -100,11 +98,11 @@ def _row_fits(row: Any, name: str | None, state: str | None) -> bool:
         return True
     if name is not None:
         return bool(row.nodes[name].state.value == state)
-    return row.state.value == state or any(shown.state.value == state for shown in row.nodes.values())
+    return row.state.value == state or any(cell.state.value == state for cell in row.nodes.values())
 
 
 def _page(keys: list[tuple[str, str]], most: int, cursor: str | None) -> tuple[list[tuple[str, str]], str | None]:
-    """One page: the cursor names the last row of the page before, so rows that come or go between pages shift nothing."""
+    """Return one page and the next cursor. A cursor identifies the previous page's last row, so other rows cannot shift a page."""
     start = 0
     if cursor is not None:
         last = _cursor_key(cursor)
@@ -115,7 +113,7 @@ def _page(keys: list[tuple[str, str]], most: int, cursor: str | None) -> tuple[l
 
 
 def _cursor_key(cursor: str) -> tuple[int, str]:
-    """The row that a cursor names, as rows are ordered."""
+    """Return the sort key of the row that a cursor identifies."""
     try:
         kind, _, name = base64.b64decode(cursor.encode(), b"-_", validate=True).decode().partition(" ")
         return KINDS.index(kind), name

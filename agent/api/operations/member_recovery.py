@@ -1,4 +1,4 @@
-"""Operations on keys, on what fell with evicted members, on a lost admin, and on members that moved or split off."""
+"""API operations for key rotation, revoked edits, replacing a lost admin, and members that have moved or split off."""
 
 import os
 
@@ -17,28 +17,28 @@ from store.errors import PathmeshError, UsageError
 
 
 class RotateBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Give this node new keys; if the old ones have `leaked`, another admin has to sign the new ones."""
+    """Rotate this node's keys. If the old keys have `leaked`, another admin must sign the new keys."""
 
     leaked: bool = False
     reason: Reason = ""
 
 
 class CarriedBody(msgspec.Struct, forbid_unknown_fields=True):
-    """What other nodes have printed: a request for new keys, or votes."""
+    """Text that other nodes have printed: a request for new keys, or votes."""
 
     text: str
     reason: Reason = ""
 
 
 class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Confirm the list of what fell that has this digest."""
+    """Confirm the list of revoked edits that has this digest."""
 
     digest: str
     reason: Reason = ""
 
 
 class AddressBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Where a member is now: `tcp://HOST:PORT`."""
+    """A member's new address, as `tcp://HOST:PORT`."""
 
     endpoint: str
 
@@ -50,11 +50,11 @@ async def get_keys(node: Node, _: Request) -> Response:
 async def post_rotate(node: Node, request: Request) -> Response:
     body, dry_run = await body_as(request, RotateBody), flag(request, "dry_run")
     # After a leak, new keys are also the way out for a node whose keys are not accepted. A copy must not replace its original's keys.
-    if (fault := node.runner.refusal()) is not None and fault.code == CLONED:
-        raise fault
+    if (error := node.runner.refusal()) is not None and error.code == CLONED:
+        raise error
     await (node.keys.give_up(dry_run=dry_run) if body.leaked else node.keys.rotate(reason=body.reason, dry_run=dry_run))
     if not dry_run:
-        await node.members.revoke_tokens()  # they name the old key
+        await node.members.revoke_tokens()  # the tokens contain the old key
     return json_response({**node.keys.describe(), "dry_run": dry_run})
 
 
@@ -95,7 +95,7 @@ async def get_split(node: Node, _: Request) -> Response:
 
 
 async def put_address(node: Node, request: Request) -> Response:
-    """Nothing is written: the member has to answer there with its key, and then registers the address itself."""
+    """Try a member at a new address. No edit is made: once the member answers there with its key, it registers the address itself."""
     body, name = await body_as(request, AddressBody), request.path_params["name"]
     if name not in node.runner.engine.mesh.watched:
         raise UsageError(f"no other member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")

@@ -1,4 +1,4 @@
-"""Operations on who belongs to the cluster, how they reach each other, and what is wrong with that."""
+"""API operations for members, join tokens, maintenance, connectivity, leaving, the feature level and `doctor`."""
 
 from typing import Annotated, Any
 
@@ -18,7 +18,7 @@ from store.health.cells import GOSSIP_REACH
 
 
 class TokenBody(msgspec.Struct, forbid_unknown_fields=True):
-    """A join token to be made."""
+    """The parameters of a new join token."""
 
     role: str = "editor"
     uses: int = 1
@@ -26,7 +26,7 @@ class TokenBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Begin a member's maintenance, or end it."""
+    """Start or end a member's maintenance."""
 
     on: bool
     reason: Reason = ""
@@ -34,7 +34,10 @@ class MaintenanceBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class LeaveBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Leave the cluster; with `purge`, take off what apply wrote on this host first. `wait_seconds` for another member to hear of it."""
+    """Leave the cluster. With `purge`, first remove what apply wrote to this host.
+
+    `wait_seconds` is how long to wait until another member knows.
+    """
 
     purge: bool = False
     wait_seconds: Annotated[int, Meta(ge=1, le=600)] = 20
@@ -68,22 +71,25 @@ async def delete_token(node: Node, request: Request) -> Response:
 
 
 async def delete_member(node: Node, request: Request) -> Response:
-    """With `evict` what the edit has not seen of the member falls, and the answer says what is known of that, and of live tokens."""
+    """Retire a member. With `evict`, also revoke the member's edits that this node has not seen.
+
+    The response to an eviction lists the revoked edits that are known here, and the live tokens.
+    """
     evict = flag(request, "evict")
-    told = await node.endings.end(request.path_params["name"], evict=evict, reason=reason_of(request), dry_run=flag(request, "dry_run"))
+    result = await node.endings.end(request.path_params["name"], evict=evict, reason=reason_of(request), dry_run=flag(request, "dry_run"))
     if evict:
-        told["tokens"] = [token for token in await node.members.list_tokens() if token["state"] == "live"]
-        told["other_admins"] = [name for name in admins(node.runner.engine) if name not in (node.birth.name, told["retired"])]
-    return json_response(told)
+        result["tokens"] = [token for token in await node.members.list_tokens() if token["state"] == "live"]
+        result["other_admins"] = [name for name in admins(node.runner.engine) if name not in (node.birth.name, result["retired"])]
+    return json_response(result)
 
 
 async def put_maintenance(node: Node, request: Request) -> Response:
-    """Asked again with other words it changes what is there; ended twice it is ended."""
+    """Start or end maintenance. Repeating the request with other values updates the entry. Ending it twice is harmless."""
     body, name, dry_run = await body_as(request, MaintenanceBody), request.path_params["name"], flag(request, "dry_run")
     dot = await node.members.set_maintenance(name, body.on, reason=body.reason, expires_seconds=body.expires_seconds, dry_run=dry_run)
-    found = node.picture.maintenance().get(name)
-    told = found and node.members.maintenance_json(name, found)
-    return json_response({"name": name, "maintenance": told, "edit": str(dot) if dot else None, "dry_run": dry_run})
+    maintenance = node.picture.maintenance().get(name)
+    entry = maintenance and node.members.maintenance_json(name, maintenance)
+    return json_response({"name": name, "maintenance": entry, "edit": str(dot) if dot else None, "dry_run": dry_run})
 
 
 async def get_reach(node: Node, _: Request) -> Response:
@@ -91,15 +97,15 @@ async def get_reach(node: Node, _: Request) -> Response:
 
 
 def reach_of(node: Node) -> dict[str, Any]:
-    """This node's own row is what it finds now, the others' what they told last; nothing is taken from a node that is not heard."""
-    picture, now = node.picture, boottime_ms()
+    """Return the connectivity matrix. This node's row is current, and the others are as last reported by reachable nodes only."""
+    view, now = node.picture, boottime_ms()
     members = {m.name: m for m in node.runner.engine.replica.registry.active}
-    nodes = {name: {"state": node.members.standing(name, now), "age_seconds": picture.age_seconds(name)} for name in members}
-    heard = frozenset(picture.heard())
-    told = {name: read_reach(picture.cell(name, GOSSIP_REACH, "reach")) if name in heard else None for name in members}
-    if node.birth.name in told:
-        told[node.birth.name] = node.host.reach
-    return reach_document(nodes, told)
+    nodes = {name: {"state": node.members.standing(name, now), "age_seconds": view.age_seconds(name)} for name in members}
+    reachable = frozenset(view.heard())
+    reports = {name: read_reach(view.cell(name, GOSSIP_REACH, "reach")) if name in reachable else None for name in members}
+    if node.birth.name in reports:
+        reports[node.birth.name] = node.host.reach
+    return reach_document(nodes, reports)
 
 
 async def post_leave(node: Node, request: Request) -> Response:
@@ -121,7 +127,7 @@ async def put_level(node: Node, request: Request) -> Response:
 
 
 async def get_doctor(node: Node, _: Request) -> Response:
-    """What is wrong here, worst first; nothing is no news."""
+    """Return this node's problems, most severe first. The list is empty if there are none."""
     body = {"node": node.birth.name, "findings": [finding.json() for finding in diagnose(node)]}
     advice = [finding.json() for finding in recommendations(node)]
     return json_response({**body, "recommendations": advice} if advice else body)

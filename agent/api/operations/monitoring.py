@@ -1,4 +1,4 @@
-"""What monitoring systems ask. The code behind it is loaded with the first question: many agents never get one."""
+"""API operations for monitoring systems. Their code is imported on first use, because many agents never need it."""
 
 import asyncio
 from importlib import import_module
@@ -14,8 +14,10 @@ from agent.node import Node
 async def get_check(node: Node, request: Request) -> Response:
     from agent.reports.check import check_document
 
-    said = request.query_params.get
-    return json_response(await check_document(node, lun=said("lun"), on=said("node"), storage=said("storage"), each=flag(request, "luns")))
+    param = request.query_params.get
+    return json_response(
+        await check_document(node, lun=param("lun"), on=param("node"), storage=param("storage"), each=flag(request, "luns"))
+    )
 
 
 async def get_metrics(node: Node, _: Request) -> Response:
@@ -23,7 +25,7 @@ async def get_metrics(node: Node, _: Request) -> Response:
 
 
 async def _metrics(node: Node) -> bytes:
-    await asyncio.to_thread(import_module, "prometheus_client")  # the event loop does not wait for it
+    await asyncio.to_thread(import_module, "prometheus_client")  # import in a thread, to keep the event loop responsive
     from agent.reports.metrics import metrics_text
 
     return await metrics_text(node)

@@ -1,4 +1,4 @@
-"""The operation that tells which options there are, for forms."""
+"""The API operation that lists the available configuration options, for building forms."""
 
 from dataclasses import asdict
 from functools import cache
@@ -16,7 +16,7 @@ from apply.options.tables import TABLES
 
 @cache
 def options_json() -> dict[str, Any]:
-    """Every option by the kind of its entry, group by group, and those that no entry takes with the reason."""
+    """Return the options of each entry type in group order, and the refused options with the reason for each."""
     options: dict[str, list[dict[str, Any]]] = {scope.value: [] for scope in TABLES}
     refused: dict[str, dict[str, str]] = {scope.value: {} for scope in TABLES}
     forms = {(scope.value, name): asdict(form_of(option.type)) for scope, table in TABLES.items() for name, option in table.items()}

@@ -1,4 +1,4 @@
-"""Operations on the free-form overrides."""
+"""API operations that read, replace and check the free-form overrides."""
 
 from typing import Any
 
@@ -20,14 +20,14 @@ from store.errors import UsageError
 
 
 async def previewed(node: Node, request: Request, written: Written) -> dict[str, Any]:
-    """The field `preview` of a dry run's answer, empty unless the client asked for it."""
+    """Return the `preview` field for a dry run's response, or an empty dictionary if the client did not request a preview."""
     if not flag(request, "preview") or not written.dry_run:
         return {}
     return {"preview": await aside(preview_of(node.picture, written.after))}
 
 
 def check_preview(request: Request) -> None:
-    """UsageError `malformed` for a preview without a dry run: whoever asks for one means to look, not to write."""
+    """Raise UsageError `malformed` for a preview without a dry run. A client that requests a preview does not intend to write."""
     if flag(request, "preview") and not flag(request, "dry_run"):
         raise UsageError("preview: only a dry run has one", code="malformed", hint="add dry_run=true")
 
@@ -50,8 +50,8 @@ async def put_overrides(node: Node, request: Request) -> Response:
 
     try:
         return await _write_overrides(node, request, replaced, digest)
-    except Refused as fault:
-        fault.hint = await aside(instead, text, Kind.MULTIPATH_CONF) or fault.hint
+    except Refused as error:
+        error.hint = await aside(instead, text, Kind.MULTIPATH_CONF) or error.hint
         raise
 
 
@@ -61,19 +61,19 @@ async def delete_overrides(node: Node, request: Request) -> Response:
 
 async def post_overrides_check(node: Node, request: Request) -> Response:
     text = await body_text(request, own_words)
-    found = await aside(check_overrides, node.picture.config.document, text, node.writer.hosts.at_present())
-    return json_response({"problems": [problem_json(problem) for problem in found]})
+    problems = await aside(check_overrides, node.picture.config.document, text, node.writer.hosts.at_present())
+    return json_response({"problems": [problem_json(problem) for problem in problems]})
 
 
 async def _write_overrides(node: Node, request: Request, change: Changes | Change, digest: str) -> Response:
     check_preview(request)
-    written = await node.writer.change(
+    result = await node.writer.change(
         change,
         Expected(overrides=digest),
         reason=reason_of(request),
         dry_run=flag(request, "dry_run"),
     )
-    return json_response({**written.json(), **await previewed(node, request, written)}, etag(written.overrides_digest))
+    return json_response({**result.json(), **await previewed(node, request, result)}, etag(result.overrides_digest))
 
 
 W = Access.WRITE

@@ -1,4 +1,4 @@
-"""The recording of what this agent's engine was told, as a file."""
+"""The API operation that downloads the recording of the protocol engine's recent input."""
 
 from starlette.requests import Request
 from starlette.responses import Response

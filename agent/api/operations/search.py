@@ -1,4 +1,4 @@
-"""The search among LUNs."""
+"""The API operation that searches for LUNs."""
 
 import asyncio
 
@@ -15,13 +15,13 @@ from store.limits import limit
 
 
 async def get_search(node: Node, request: Request) -> Response:
-    """The LUNs that `q` may mean; none for an empty one."""
-    text, most = request.query_params.get("q", ""), limit("search_characters")
-    if len(text) > most:
-        raise UsageError(f"q has {len(text)} characters; at most {most} are sought", code="malformed", hint="give one name or number")
+    """Return the LUNs that match `q`. An empty query matches nothing."""
+    text, max_chars = request.query_params.get("q", ""), limit("search_characters")
+    if len(text) > max_chars:
+        raise UsageError(f"q has {len(text)} characters; at most {max_chars} are sought", code="malformed", hint="give one name or number")
     async with node.searching:
-        former = await node.history.aliases()
-        return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, former, Moment(node.picture))})
+        aliases = await node.history.aliases()
+        return json_response({"luns": await asyncio.to_thread(search, text, node.picture.config.document, aliases, Moment(node.picture))})
 
 
 OPERATIONS = (

@@ -1,4 +1,4 @@
-"""Operations on storages: how they fare, their volumes, and what this node is asked to do with them."""
+"""API operations for storages: status, volumes, activation, creation of volume groups and approval of iSCSI portals."""
 
 from typing import Annotated
 
@@ -22,9 +22,10 @@ Volumes = Annotated[list[Annotated[str, Meta(min_length=1, max_length=512)]], Me
 
 
 class ActivateBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Activate a storage, or some of its volumes: LUNs by any name, or `<storage>:<LUN>`; of a volume group names of logical volumes.
+    """Activate a storage or some of its volumes.
 
-    `all`: every logical volume of a group that other nodes have too.
+    A volume is a LUN, by any name or as `<storage>:<LUN>`. For a volume group, it is the name of a logical volume. `all` activates
+    every logical volume of a volume group that is shared with other nodes.
     """
 
     volumes: Volumes = []
@@ -32,20 +33,20 @@ class ActivateBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class DeactivateBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Deactivate logical volumes of a volume group; all if none is named."""
+    """Deactivate logical volumes of a volume group. An empty list deactivates all of them."""
 
     volumes: Volumes = []
 
 
 class CreateGroupBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Make a volume group. `ignore_nodes` are nodes of which somebody made sure that they do not use the LUN; `reason` is logged."""
+    """Create a volume group. List nodes in `ignore_nodes` only after verifying that they do not use the LUN. `reason` is logged."""
 
     ignore_nodes: Annotated[list[Annotated[str, Meta(min_length=1, max_length=64)]], Meta(max_length=limit("members"))] = []
     reason: Annotated[str, Meta(max_length=512)] = ""
 
 
 class AllowBody(msgspec.Struct, forbid_unknown_fields=True):
-    """Let nodes log in at iSCSI portals, each `ADDRESS` or `ADDRESS:PORT`; with `revoke` no longer, whoever named them."""
+    """Allow nodes to log in to iSCSI portals (`ADDRESS` or `ADDRESS:PORT`). `revoke` forbids it, no matter who configured them."""
 
     portals: Annotated[list[Annotated[str, Meta(max_length=64)]], Meta(min_length=1, max_length=MOST)]
     revoke: bool = False
@@ -70,7 +71,7 @@ async def post_activate(node: Node, request: Request) -> Response:
 
 
 def _volumes(node: Node, name: str, body: ActivateBody) -> list[str]:
-    """The volumes that are named, those of a storage of maps by their WWIDs."""
+    """Return the requested volumes. For a storage that offers multipath maps, LUN names are resolved to WWIDs."""
     storage = node.picture.config.model.storages.get(name)
     if storage is None or not storage.offers_maps:
         return body.volumes
@@ -85,9 +86,9 @@ async def post_deactivate(node: Node, request: Request) -> Response:
 
 async def post_create_vg(node: Node, request: Request) -> Response:
     body, dry_run = await body_as(request, CreateGroupBody), flag(request, "dry_run")
-    acts = node.host.storages
-    answer = await acts.create_group(request.path_params["id"], dry_run=dry_run, ignored=body.ignore_nodes, reason=body.reason)
-    return json_response(answer)
+    actions = node.host.storages
+    result = await actions.create_group(request.path_params["id"], dry_run=dry_run, ignored=body.ignore_nodes, reason=body.reason)
+    return json_response(result)
 
 
 async def post_allow(node: Node, request: Request) -> Response:
@@ -97,8 +98,8 @@ async def post_allow(node: Node, request: Request) -> Response:
         raise UsageError(f"{portals['']!r} is no portal: it must be an IP address, with or without a port", code="malformed")
     if engine.member is None or engine.member.role is not Role.ADMIN:
         raise PathmeshError("only a node with the role admin may allow or revoke portals", code="forbidden", hint="do it on an admin node")
-    fold, value = engine.replica.fold, {"login": "no" if body.revoke else "yes"}
-    changes = {PORTAL_PREFIX + portal: value for portal in portals if fold.value(PORTAL_PREFIX + portal) != value}
+    registers, value = engine.replica.fold, {"login": "no" if body.revoke else "yes"}
+    changes = {PORTAL_PREFIX + portal: value for portal in portals if registers.value(PORTAL_PREFIX + portal) != value}
     edit = await node.writer.record(changes, reason=body.reason, dry_run=dry_run) if changes else None
     return json_response({"portals": sorted(portals), "allowed": not body.revoke, "edit": str(edit) if edit else None, "dry_run": dry_run})
 

@@ -1,4 +1,4 @@
-"""Operations on the web page: who is asking, one-time links into it, and the sessions that they opened."""
+"""API operations for the web page: the client's identity, one-time login links and sessions."""
 
 import asyncio
 import contextlib
@@ -21,16 +21,16 @@ from store.limits import limit
 
 
 async def get_whoami(node: Node, request: Request) -> Response:
-    """Whom the agent takes the client for, and who the agent is. `may_write` is null while the name service does not say it."""
+    """Return the identities of the client and the agent. `may_write` is null while the name service is unavailable."""
     client: Client = request.state.client
-    writes: bool | None = None
+    can_write: bool | None = None
     with contextlib.suppress(UnavailableError):
-        writes = await may_write(client, node.settings.api.admin_group)
+        can_write = await may_write(client, node.settings.api.admin_group)
     return json_response(
         {
             "uid": client.uid,
             "user": await name_service.names.name(client.uid),
-            "may_write": writes,
+            "may_write": can_write,
             "session": client.session or None,
             "node": node.birth.name,
             "cluster": node.birth.cluster_name,
@@ -52,12 +52,12 @@ async def get_sessions(node: Node, request: Request) -> Response:
 async def delete_session(node: Node, request: Request) -> Response:
     _only_on_the_socket(request)
     label = request.path_params["label"]
-    found = [session for session in node.logins.sessions() if session.label == label]
-    if not found:
+    sessions = [session for session in node.logins.sessions() if session.label == label]
+    if not sessions:
         raise UsageError(f"no web session {label[:40]!r}", code="not-found", hint="see `pathmesh web-sessions`")
-    for session in found:
+    for session in sessions:
         node.logins.end(session)
-    return json_response({"ended": await _describe(found)})
+    return json_response({"ended": await _describe(sessions)})
 
 
 async def delete_sessions(node: Node, request: Request) -> Response:
@@ -66,7 +66,7 @@ async def delete_sessions(node: Node, request: Request) -> Response:
 
 
 def _only_on_the_socket(request: Request) -> None:
-    """A web session sees and ends no other; itself it ends by logging out."""
+    """Reject requests from web sessions. A session cannot list or end other sessions, and ends itself by logging out."""
     client: Client = request.state.client
     if client.session:
         raise UsageError("web sessions are seen and ended on the node only", code="forbidden", hint="on the node: pathmesh web-sessions")
