@@ -1,1 +1,1 @@
-"""How a user's write becomes an edit, and what became of it."""
+"""The write path: validation of a user's change, its conversion to edits, edit history and acceptance of path changes."""

@@ -1,4 +1,4 @@
-"""What an edit changes, as a unified difference of both documents."""
+"""The unified diff of the configuration and the overrides before and after an edit."""
 
 from collections.abc import Collection, Iterator, Sequence
 from difflib import unified_diff
@@ -9,22 +9,25 @@ from store.document import OVERRIDES, config_keys
 from store.section_config import for_people
 
 _AROUND = 2
-"""So many sections have more lines than are shown around a change."""
+"""The number of sections rendered on each side of a change. They always contain more lines than the diff's context needs."""
 
 
 def difference(old: Text, new: Text, changed: Collection[str]) -> str:
-    """The lines that go and come, first of the configuration, then of the overrides. No other keys differ than those `changed`."""
+    """Return the unified diff of the configuration followed by that of the overrides. Only the keys in `changed` may differ."""
     keys = config_keys(changed)
-    same = [*_between(old, keys)]
-    lines = [*unified(_pieces(old, keys, same), _pieces(new, keys, same), "config (now)", "config (after)")]
+    unchanged = [*_between(old, keys)]
+    lines = [*unified(_pieces(old, keys, unchanged), _pieces(new, keys, unchanged), "config (now)", "config (after)")]
     if OVERRIDES in changed:
-        first, second = (document.get(OVERRIDES, {}).get("text", "").splitlines() for document in (old.document, new.document))
-        lines += unified_diff(first, second, "overrides (now)", "overrides (after)", lineterm="")
+        old_lines, new_lines = (document.get(OVERRIDES, {}).get("text", "").splitlines() for document in (old.document, new.document))
+        lines += unified_diff(old_lines, new_lines, "overrides (now)", "overrides (after)", lineterm="")
     return "\n".join([*lines, ""])
 
 
 def _between(text: Text, keys: Sequence[str]) -> Iterator[list[str]]:
-    """The lines before each of these sections, and the first ones behind the last; those that are never shown are only counted."""
+    """Yield the unchanged lines before each of the sections `keys`, and then the first lines after the last section.
+
+    Lines too far from a change to be shown are replaced by empty placeholders, which preserve the line numbers.
+    """
     start = 0
     for span in map(text.span, keys):
         run, start = text.sections[start : span.start], span.stop

@@ -1,6 +1,6 @@
-"""What an edit would make of the documents: checked, and cut into parts if it is too large for one edit.
+"""Drafts: proposed changes that have been validated and, if they are too large for one edit, split into parts.
 
-Nothing here asks the node anything: a large draft is worked out on a thread of its own, from what does not change meanwhile.
+This module does not access the running node. A large draft can therefore be computed in a worker thread, from immutable inputs.
 """
 
 from collections.abc import Collection, Mapping
@@ -30,41 +30,41 @@ from store.section_config import text_digest
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What a draft is judged by."""
+    """The facts about the cluster that a draft is validated against."""
 
     hosts: Hosts
     models: Build
     texts: SharedTexts
-    """The canonical text of a document."""
+    """Returns the canonical text of a document."""
     members: Collection[str]
     portals: Allowed | None = None
-    """Where the writing node may log in, if that is known."""
+    """The iSCSI portals that the writing node may log in to, if known."""
     admin: bool = False
-    """Whether it is an admin."""
+    """Whether the writing node is an admin."""
 
 
 @dataclass(frozen=True, slots=True)
 class Draft:
-    """The changes that are left to make, and what comes of them."""
+    """The effective changes of a write and the result of validating them."""
 
     changes: Changes
     after: Document
-    """Both documents as they would be, by key."""
+    """The configuration and the overrides after the changes, by key."""
     problems: tuple[Problem, ...]
     parts: tuple[Changes, ...]
-    """The edits that make it; none if nothing changes, or if it must be refused."""
+    """The changes of each edit to make. Empty if nothing changes or the draft has errors."""
     excerpt: Excerpt | None = None
-    """The sections by which it was judged, if those were not all."""
+    """The sections that were validated, or None if the whole configuration was."""
 
     @property
     def errors(self) -> list[Problem]:
-        """Why it must be refused."""
+        """The problems that cause the write to be rejected."""
         return [problem for problem in self.problems if problem.severity is Severity.ERROR]
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What people are told of a draft."""
+    """The effects of a draft, as reported to the user."""
 
     digest: str
     overrides_digest: str
@@ -74,28 +74,32 @@ class Outcome:
 
 
 def draft(before: Document, changes: Changes, known: Known, most: int, *, whole: bool = False, stored: bool = False) -> Draft:
-    """Judge changes of the documents. `most` bytes of them fit into one edit.
+    """Validate changes to the documents and split them into parts of at most `max_bytes` each.
 
-    `whole`: all of them are made, in one edit, even where nothing changes. `stored`: these values were stored once; of an option that does
-    nothing it is told then, and nothing is refused for it. Raises UsageError if they cannot be made at all.
+    With `whole`, all changes are made in a single edit, including those that have no effect. `stored` means that the values were
+    stored before, so an ineffective option causes a warning instead of an error. Raises UsageError if the changes cannot be made at
+    all.
     """
     changes = _left(before, changes, whole=whole)
     after = _changed(before, changes)
     problems = (*check_edit(before, after, known.hosts, known.models), *_of_portals(before, after, changes, known))
     if stored:
         problems = _as_stored(problems)
-    if stored and whole:  # one side of a conflict: it may be in force, and the conflict must be able to end
+    if stored and whole:  # one side of a conflict: it may already be in effect, and the conflict must remain resolvable
         problems = tuple(replace(p, severity=Severity.WARNING) if p.code == OVERRIDES_ACCESS else p for p in problems)
-    found = Draft(changes, after, problems, ())
-    if found.errors or not changes:
-        return found
+    unsplit = Draft(changes, after, problems, ())
+    if unsplit.errors or not changes:
+        return unsplit
     parts = (changes,) if whole else tuple(in_parts(before, changes, most))
     _check_parts(before, parts, most)
-    return replace(found, parts=parts)
+    return replace(unsplit, parts=parts)
 
 
 def small_draft(before: Document, order: Order, changes: Changes, known: Known, *, stored: bool = False) -> Draft | None:
-    """What `draft` gives, at the cost of the few sections that change; None if it cannot be told by them, or may not fit into one edit."""
+    """Return the same result as `make_draft`, but validate only the few affected sections.
+
+    Returns None if those sections are not sufficient, or if the changes might not fit into one edit.
+    """
     if not are_few(changes):
         return None
     changes = _left(before, changes)
@@ -104,17 +108,17 @@ def small_draft(before: Document, order: Order, changes: Changes, known: Known, 
         text = known.texts(before)
     except UsageError:
         return None
-    part = enough_to_check(known.models(before, order), text, before, after, changes)
-    if part is None or edit_bytes(changes) > limit("edit_bytes") // 8:  # the rest holds the longest context and reason
+    excerpt = enough_to_check(known.models(before, order), text, before, after, changes)
+    if excerpt is None or edit_bytes(changes) > limit("edit_bytes") // 8:  # leave room for the longest context and reason
         return None
-    problems = (*check_excerpt(part, known.hosts), *_of_portals(before, after, changes, known))
+    problems = (*check_excerpt(excerpt, known.hosts), *_of_portals(before, after, changes, known))
     if stored:
         problems = _as_stored(problems)
-    return Draft(changes, after, problems, (changes,) if changes and not refused([*problems]) else (), part)
+    return Draft(changes, after, problems, (changes,) if changes and not refused([*problems]) else (), excerpt)
 
 
 def _left(before: Document, changes: Changes, *, whole: bool = False) -> Changes:
-    """The changes as they are stored; without those that change nothing, unless they are made `whole`."""
+    """Return the changes in canonical form. Changes that have no effect are dropped, unless `whole` is set."""
     values = canonical({key: value for key, value in changes.items() if value is not None and in_document(key)})
     changes = {key: values.get(key) if in_document(key) else value for key, value in changes.items()}
     return {key: value for key, value in changes.items() if whole or not in_document(key) or before.get(key) != value}
@@ -125,31 +129,31 @@ def _as_stored(problems: tuple[Problem, ...]) -> tuple[Problem, ...]:
 
 
 def outcome(before: Document, made: Draft, known: Known) -> Outcome:
-    """What comes of a draft."""
+    """Compute the digests, warnings, diff and LUN changes that result from a draft."""
     _, expected = expected_nodes(made.excerpt.new if made.excerpt else known.models(made.after, {}), known.members)
     old, new = map(known.texts.by_section, (before, made.after))
-    had = {key: before[key] for key in made.changes if key in before}
+    previous = {key: before[key] for key in made.changes if key in before}
     return Outcome(
         text_digest(new.whole),
         text_digest(made.after.get(OVERRIDES, {}).get("text", "")),
         (
             *with_suggestions(made.problems, made.after, known.hosts),
             *(problem for problem in expected if problem.key in made.changes),
-            *(nobody_sees(before, made.after, known.hosts) if len(had) < len(made.changes) else ()),
+            *(nobody_sees(before, made.after, known.hosts) if len(previous) < len(made.changes) else ()),
         ),
         difference(old, new, made.changes),
-        lun_changes(had, made.after),
+        lun_changes(previous, made.after),
     )
 
 
 def _of_portals(before: Document, after: Document, changes: Changes, known: Known) -> list[Problem]:
-    """Where nodes will not log in, and where they stay logged in."""
+    """Report portals that nodes will not log in to, and portals that they will stay logged in to."""
     if not any("portals" in document.get(key, ()) for key in changes for document in (before, after)):
         return []
     old, new = _storages(before), _storages(after)
     written = [storage for storage in new.storages.values() if STORAGE_PREFIX + storage.id in changes]
-    waits = waiting(old, written, known.members, known.portals, admin=known.admin) if known.portals is not None else ()
-    return [*waits, *left_behind(old, new, known.members)]
+    pending = waiting(old, written, known.members, known.portals, admin=known.admin) if known.portals is not None else ()
+    return [*pending, *left_behind(old, new, known.members)]
 
 
 def _storages(document: Document) -> Model:
@@ -167,10 +171,10 @@ def _changed(document: Document, changes: Changes) -> Document:
 
 
 def _check_parts(before: Document, parts: Collection[Changes], most: int) -> None:
-    """Every part must leave a valid configuration: whoever has not got the next one yet goes by it. Raises Indivisible."""
+    """Raise `Indivisible` unless every part leaves a valid configuration. A node applies each part until it receives the next."""
     if len(parts) == 1:
         return
-    models = SharedModels()  # each step is judged beside the one before
+    models = SharedModels()  # each step is validated against the previous one
     steps: Mapping[int, Document] = dict(enumerate(accumulate(parts, _changed, initial=before)))
     for (_, old), (number, new) in pairwise(steps.items()):
         errors = [problem for problem in check_edit(old, new, NOBODY, models) if problem.severity is Severity.ERROR]

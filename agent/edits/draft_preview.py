@@ -1,7 +1,7 @@
-"""What a draft of the configuration would make the nodes write, before anybody commits it.
+"""A preview of the files that the nodes would write for a draft configuration.
 
-The files depend on the release of a node's multipath-tools alone, so nodes with the same release have one preview. What a host has of its
-own beside them only that host knows.
+The files depend only on a node's multipath-tools version, so nodes with the same version share one preview. A host's own unmanaged
+configuration is known only to that host and is not included.
 """
 
 from collections.abc import Callable, Mapping
@@ -23,10 +23,10 @@ _WHERE = PurePosixPath("/etc/multipath/conf.d")
 
 
 def preview_of(picture: Picture, after: Document) -> Callable[[], dict[str, Any]]:
-    """What the documents as they would be make of the files: per release of the tools its nodes, the difference, and what is left out.
+    """Return a function that computes the preview for the documents `after`. The function is slow and may run in any thread.
 
-    A node that never told its release counts as one with the newest, as it does when files are written. Who has left is not told of.
-    What is returned works it out, on any thread: it takes a while.
+    For each multipath-tools version, the preview lists the nodes, the diff of the files and the skipped options. A node that never
+    reported its version is treated as having the newest, as it is when files are written. Nodes that have left are omitted.
     """
     config = picture.config
     groups: dict[Version | None, list[str]] = {}
@@ -38,12 +38,12 @@ def preview_of(picture: Picture, after: Document) -> Callable[[], dict[str, Any]
 def _told(before: Model, then: Callable[[], Model], after: Document, groups: Mapping[Version | None, list[str]]) -> dict[str, Any]:
     model = then()
     digest = apply_digest(config_digest(after), text_digest(after.get(OVERRIDES, {}).get("text", "")), rendering(model.level))
-    told = []
+    previews = []
     for version, nodes in sorted(groups.items(), key=lambda item: item[1]):
-        # One digest in both headers: it always differs, and says nothing about what is to change.
-        old, new = (render(each, digest=digest, tools_version=version) for each in (before, model))
+        # Use the same digest in both headers. The real digests always differ, which would only add noise to the diff.
+        old, new = (render(source, digest=digest, tools_version=version) for source in (before, model))
         present = {name: file.content for name, file in old.files.items()}
-        told.append(
+        previews.append(
             {
                 "nodes": nodes,
                 "tools_version": None if version is None else ".".join(map(str, version)),
@@ -52,4 +52,4 @@ def _told(before: Model, then: Callable[[], Model], after: Document, groups: Map
             }
         )
     allowed, wanted = before.enabled, model.enabled
-    return {"nodes": told, "allow_list": {"append": sorted(wanted - allowed), "disable": sorted(allowed - wanted)}}
+    return {"nodes": previews, "allow_list": {"append": sorted(wanted - allowed), "disable": sorted(allowed - wanted)}}

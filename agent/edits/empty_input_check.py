@@ -1,4 +1,7 @@
-"""Emptying is said by name: a text that says nothing is what a failed producer leaves, and takes nothing away."""
+"""Checks that stop empty input from deleting the configuration or the overrides.
+
+Empty text is what a failed command in a pipeline produces, so the user must request an empty document explicitly.
+"""
 
 from apply.syntax.reader import parse
 from store.document import Document, Options, config_keys
@@ -6,24 +9,27 @@ from store.errors import UsageError
 
 
 class NoSection(UsageError):
-    """A text without a single section stands where something would be replaced or taken over."""
+    """The text that should replace a document or be imported contains no section."""
 
     def __init__(self, message: str, hint: str) -> None:
         super().__init__(message, code="no-section", hint=hint)
 
 
-def check_replaced(document: Document, present: Document) -> None:
-    """Raise NoSection if a document without a section is to replace one that has some."""
-    if not document and config_keys(present):
+def check_replaced(document: Document, current: Document) -> None:
+    """Raise `NoSection` if a document without sections would replace one that has sections."""
+    if not document and config_keys(current):
         raise NoSection(
             "there is no entry in it: the whole configuration would go",
             "if that is meant, say it: `pathmesh config apply /dev/null`",
         )
 
 
-def check_overrides_replaced(text: str, present: Options | None, name: str = "pathmesh overrides clear") -> None:
-    """Raise NoSection if a text without a section is to replace overrides that have some; `name` is how one says that they shall go."""
-    if not _has_section(text) and _has_section((present or {}).get("text", "")):
+def check_overrides_replaced(text: str, current: Options | None, name: str = "pathmesh overrides clear") -> None:
+    """Raise `NoSection` if a text without sections would replace overrides that have sections.
+
+    `command` is shown in the hint as the way to clear the overrides deliberately.
+    """
+    if not _has_section(text) and _has_section((current or {}).get("text", "")):
         raise NoSection(
             "there is no section in it: all overrides would go",
             f"if that is meant, say it: `{name}`",
@@ -31,6 +37,6 @@ def check_overrides_replaced(text: str, present: Options | None, name: str = "pa
 
 
 def _has_section(text: str) -> bool:
-    """Whether overrides say anything; one that is only begun, or wrong, counts: it is refused for what is wrong with it."""
-    root, faults = parse(text)
-    return bool(root.children or faults)
+    """Return whether the overrides contain a section. An incomplete or invalid section counts, so that its own error is reported."""
+    root, errors = parse(text)
+    return bool(root.children or errors)

@@ -1,4 +1,4 @@
-"""Faults of an edit that was made from a text: each gets the line of what it is about."""
+"""Line numbers for the validation errors of an edit that was submitted as text."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -10,13 +10,16 @@ from apply.options.problems import Problem
 
 @contextmanager
 def placed(told: Callable[[], Mapping[tuple[str, str], int]]) -> Iterator[None]:
-    """Give the problems of a refusal their lines; `told` gives those of options, and of sections under the option ""."""
+    """Add line numbers to the problems of an `EditRejected` raised inside the block.
+
+    `get_lines` returns the line of each (key, option) pair. The line of a section header is listed under the option "".
+    """
     try:
         yield
-    except Refused as fault:
+    except Refused as error:
         lines = told()
-        found = [_at(problem, lines.get((problem.key, problem.option)) or lines.get((problem.key, ""), 0)) for problem in fault.problems]
-        raise Refused(sorted(found, key=lambda problem: problem.line)) from None
+        problems = [_at(problem, lines.get((problem.key, problem.option)) or lines.get((problem.key, ""), 0)) for problem in error.problems]
+        raise Refused(sorted(problems, key=lambda problem: problem.line)) from None
 
 
 def _at(problem: Problem, line: int) -> Problem:

@@ -1,4 +1,4 @@
-"""Which LUNs a write takes from the hosts or makes otherwise."""
+"""The list of existing LUNs that a write removes, disables or changes."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -7,31 +7,31 @@ from store.document import WWID_PREFIX, Document, Options
 
 
 class Becomes(Enum):
-    """What becomes of a LUN that was there."""
+    """The effect of a write on an existing LUN."""
 
     REMOVED = "removed"
-    """It is not allow-listed any more."""
+    """The LUN is no longer on the allow-list."""
     DISABLED = "disabled"
-    """Its section stays, and no host makes a map of it."""
+    """The LUN's section remains, but no host creates a map for it."""
     CHANGED = "changed"
-    """Its options are others."""
+    """The LUN's options change."""
 
 
 @dataclass(frozen=True, slots=True)
 class LunChange:
-    """One LUN under the name that it had before, and what becomes of it."""
+    """The effect of a write on one LUN. `alias` is the alias before the write."""
 
     wwid: str
     alias: str | None
     becomes: Becomes
 
     def json(self) -> dict[str, str | None]:
-        """As it stands in the answer to a write."""
+        """Return the JSON form used in the response to a write."""
         return {"wwid": self.wwid, "alias": self.alias, "becomes": self.becomes.value}
 
 
 def lun_changes(before: Document, after: Document) -> tuple[LunChange, ...]:
-    """What becomes of the LUNs of `before`, by WWID; those that stay as they are, and those that are new, are not in it."""
+    """Return the changes to the LUNs in `before`, sorted by WWID. Unchanged and new LUNs are omitted."""
     return tuple(
         LunChange(key.removeprefix(WWID_PREFIX), before[key].get("alias"), _becomes(before[key], after.get(key)))
         for key in sorted(before)

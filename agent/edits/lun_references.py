@@ -1,4 +1,4 @@
-"""What a write says of LUNs by whatever name, as it is stored: each by its WWID."""
+"""Resolution of the LUN names in a write to WWIDs, which is the form in which they are stored."""
 
 from collections.abc import Mapping
 
@@ -13,42 +13,48 @@ from store.errors import UsageError
 
 
 def headers_by_wwid(document: Document, picture: Picture) -> dict[str, Options]:
-    """A whole document with each LUN under its WWID; what is stored under the same letters stays. UsageError for one LUN twice."""
+    """Return the document with each LUN section keyed by its WWID. A key that is already stored with the same spelling is kept.
+
+    Raises UsageError if two sections refer to the same LUN.
+    """
     names = lun_names(picture)
     result: dict[str, Options] = {}
     origin: dict[str, str] = {}
     for key, options in document.items():
-        named = names.key_in_document(key)
-        if named in result:
-            raise UsageError(f"{origin[named]} and {key} are the same LUN: keep one of them", code="bad-wwid")
-        result[named], origin[named] = options, key
+        resolved = names.key_in_document(key)
+        if resolved in result:
+            raise UsageError(f"{origin[resolved]} and {key} are the same LUN: keep one of them", code="bad-wwid")
+        result[resolved], origin[resolved] = options, key
     return result
 
 
-def places_by_wwid(places: Mapping[tuple[str, str], int], picture: Picture) -> dict[tuple[str, str], int]:
-    """The lines of a text's sections and options, with each LUN under its WWID."""
+def places_by_wwid(lines: Mapping[tuple[str, str], int], picture: Picture) -> dict[tuple[str, str], int]:
+    """Return the line numbers of a text's sections and options, with each LUN keyed by its WWID."""
     names = lun_names(picture)
-    named = {key: names.key_in_document(key) for key in {key for key, _ in places}}
-    return {(named[key], option): line for (key, option), line in places.items()}
+    resolved = {key: names.key_in_document(key) for key in {key for key, _ in lines}}
+    return {(resolved[key], option): line for (key, option), line in lines.items()}
 
 
 def storages_by_wwid(changes: Mapping[str, Options | None], picture: Picture) -> dict[str, Options | None]:
-    """The changes with the LUNs in `base` and `wwids` of their storages by WWID. UsageError for a name that more than one LUN has."""
+    """Return the changes with LUN names replaced by WWIDs in the `base` and `wwids` options of storages.
+
+    Raises UsageError if a name matches more than one LUN.
+    """
     result = dict(changes)
-    present = picture.config.document
+    current = picture.config.document
     names: LunNames | None = None
     for key, options in changes.items():
         if options is None or not key.startswith(STORAGE_PREFIX) or not {"base", "wwids"} & options.keys():
             continue
-        before = present.get(key, {})
-        names = names or lun_names(picture, {**present, **{k: v for k, v in changes.items() if v is not None}})
-        told = dict(options)
-        if "wwids" in told and told["wwids"] != before.get("wwids"):
-            told["wwids"] = ",".join(names.existing(name, writing=True) for name in split_list(told["wwids"]))
-        storage, colon, volume = told.get("base", "").partition(":")
-        under = changes.get(STORAGE_PREFIX + storage) or present.get(STORAGE_PREFIX + storage) or {}
-        of_maps = storage_scope(under.get("type", "")) not in (None, Scope.LVM)
-        if colon and volume and of_maps and told["base"] != before.get("base"):
-            told["base"] = f"{storage}:{names.existing(volume, writing=True)}"
-        result[key] = told
+        before = current.get(key, {})
+        names = names or lun_names(picture, {**current, **{k: v for k, v in changes.items() if v is not None}})
+        resolved = dict(options)
+        if "wwids" in resolved and resolved["wwids"] != before.get("wwids"):
+            resolved["wwids"] = ",".join(names.existing(name, writing=True) for name in split_list(resolved["wwids"]))
+        storage, colon, volume = resolved.get("base", "").partition(":")
+        base_storage = changes.get(STORAGE_PREFIX + storage) or current.get(STORAGE_PREFIX + storage) or {}
+        provides_maps = storage_scope(base_storage.get("type", "")) not in (None, Scope.LVM)
+        if colon and volume and provides_maps and resolved["base"] != before.get("base"):
+            resolved["base"] = f"{storage}:{names.existing(volume, writing=True)}"
+        result[key] = resolved
     return result

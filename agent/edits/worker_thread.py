@@ -1,6 +1,7 @@
-"""Long work for users, such as checking thousands of LUNs: on a thread beside the event loop, one piece after the other.
+"""A single worker thread for CPU-heavy request work, such as validating thousands of LUNs. Jobs run one at a time.
 
-Python runs one thread at a time. Each further one that computes would make the event loop wait longer for its turn, however many ask.
+Python runs only one thread at a time. Each additional busy thread would increase the event loop's latency, so there is only one,
+regardless of the number of clients.
 """
 
 import asyncio
@@ -12,17 +13,17 @@ Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")
 
 SHORT_TEXT = 32 * 1024
-"""Characters that are read on the event loop: it stands still for some 10 ms."""
+"""The longest text, in characters, that is parsed on the event loop. Parsing it blocks the loop for about 10 ms."""
 _thread = ThreadPoolExecutor(1, thread_name_prefix="aside")
 
 
 async def aside(work: Callable[Arguments, Result], *args: Arguments.args, **named: Arguments.kwargs) -> Result:
-    """What `work` returns or raises. It must use nothing that changes meanwhile."""
+    """Run `work` in the worker thread and return its result. `work` must not use data that can change while it runs."""
     return await asyncio.get_running_loop().run_in_executor(_thread, lambda: work(*args, **named))
 
 
 async def read_aside(
     read: Callable[Concatenate[str, Arguments], Result], text: str, *args: Arguments.args, **named: Arguments.kwargs
 ) -> Result:
-    """The same for reading a text; a short one need not wait for others' long work."""
+    """Parse a text in the worker thread. A short text is parsed inline, so that it does not queue behind long jobs."""
     return read(text, *args, **named) if len(text) <= SHORT_TEXT else await aside(read, text, *args, **named)

@@ -1,9 +1,12 @@
-"""How a user's write becomes an edit: digest, conflict and validity checked, then one edit, all or nothing, and the difference shown.
+"""The write path: checks a user's change, commits it atomically as an edit, and reports the diff.
 
-Writes are taken one at a time, and the context of an edit is exactly the state that it was checked against; what other nodes write
-meanwhile is concurrent, and conflict detection finds it. A small write is checked and made without giving way in between. A large one is
-checked beside the event loop, and again if an edit came meanwhile. What is too large for one edit is made as several, all in one go,
-on the same state and in one transaction.
+Writes use optimistic concurrency control. Each write is checked for a stale digest, open conflicts and validity. Writes are
+serialized, and the causal context of an edit is exactly the state that it was validated against. Edits that other nodes make in the
+meantime are concurrent, so conflict detection finds them.
+
+A small write is validated and submitted without yielding to the event loop. A large write is validated in a worker thread, and
+validated again if another edit arrived during that time. A write that is too large for one edit is split into several edits, which
+are made together, on the same state and in one transaction.
 """
 
 import asyncio
@@ -34,13 +37,13 @@ from store.replica.clocks import Dot, parse_dot
 from store.replica.edits import CHANGE, RESOLVE
 
 AT_ONCE = 256
-"""Sections that are checked on the event loop: it stands still for some 20 ms."""
+"""The largest number of sections that is validated on the event loop. Validating them blocks the loop for about 20 ms."""
 Change = Callable[[Mapping[str, Options]], Changes]
-"""Makes the changes from the document as it is at the moment of the write."""
+"""A function that computes the changes from the document as it is at the time of the write."""
 
 
 class Refused(UsageError):
-    """The edit would make something invalid; `problems` say all of it."""
+    """The edit failed validation. `problems` lists all errors."""
 
     def __init__(self, problems: list[Problem]) -> None:
         first = problems[0]
@@ -50,11 +53,11 @@ class Refused(UsageError):
 
 
 class StaleDigest(ConflictError):
-    """The write names a digest that is no longer the present one; `current` is."""
+    """The write is based on an outdated digest. `current` is the current digest."""
 
-    def __init__(self, which: str, current: str, given: str) -> None:
+    def __init__(self, document: str, current: str, given: str) -> None:
         super().__init__(
-            f"the {which} changed since it was read: its digest was {given[:12]}, and is {current[:12]} now",
+            f"the {document} changed since it was read: its digest was {given[:12]}, and is {current[:12]} now",
             code="stale-digest",
             hint="read it again, look at what changed, and repeat the write",
         )
@@ -62,7 +65,7 @@ class StaleDigest(ConflictError):
 
 
 class ConflictOpen(ConflictError):
-    """The write touches a key with concurrent values that nobody has resolved."""
+    """The write touches a key that has an unresolved conflict."""
 
     def __init__(self, key: str) -> None:
         super().__init__(
@@ -75,7 +78,7 @@ class ConflictOpen(ConflictError):
 
 @dataclass(frozen=True, slots=True)
 class Expected:
-    """The digests that a write was made from; None for the document that it does not touch."""
+    """The digests that a write is based on. The digest of a document that the write does not touch is None."""
 
     config: str | None = None
     overrides: str | None = None
@@ -83,27 +86,27 @@ class Expected:
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """What a write did, or would do."""
+    """The result of a write or a dry run."""
 
     made: Draft
     outcome: Outcome
     edits: tuple[Dot, ...]
-    """In their order; mostly it is one. None in a dry run, or if nothing changes."""
+    """The edits in order, usually just one. Empty for a dry run or if nothing changed."""
     dry_run: bool
 
     @property
     def edit(self) -> Dot | None:
-        """The last one: who has it has all of them."""
+        """The last edit. A node that has this edit also has all the earlier ones."""
         return self.edits[-1] if self.edits else None
 
     @property
     def digest(self) -> str:
-        """That of the configuration then."""
+        """The digest of the configuration after the write."""
         return self.outcome.digest
 
     @property
     def overrides_digest(self) -> str:
-        """That of the overrides then."""
+        """The digest of the overrides after the write."""
         return self.outcome.overrides_digest
 
     @property
@@ -113,26 +116,26 @@ class Written:
 
     @property
     def warnings(self) -> tuple[Problem, ...]:
-        """What there is to say about it."""
+        """The warnings about the write."""
         return self.outcome.warnings
 
     @property
     def diff(self) -> str:
-        """Both documents as a unified difference."""
+        """The unified diff of the configuration and the overrides."""
         return self.outcome.diff
 
     @property
     def after(self) -> Mapping[str, Options]:
-        """Both documents as they are then, by key."""
+        """The configuration and the overrides after the write, by key."""
         return self.made.after
 
     @property
     def luns(self) -> tuple[LunChange, ...]:
-        """The LUNs that were there before and are gone, or otherwise, then."""
+        """The existing LUNs that the write removes, disables or changes."""
         return self.outcome.luns
 
     def json(self) -> dict[str, Any]:
-        """The answer's body."""
+        """Return the body of the API response."""
         return {
             "digest": self.digest,
             "overrides_digest": self.overrides_digest,
@@ -147,7 +150,7 @@ class Written:
 
 
 def problem_json(problem: Problem) -> dict[str, Any]:
-    """A problem as users and scripts see it; one that is about a place in a text has its line and column."""
+    """Return the JSON form of a problem. The line and column are included if the problem refers to a position in a text."""
     return {
         "code": problem.code,
         "key": problem.key,
@@ -160,7 +163,7 @@ def problem_json(problem: Problem) -> dict[str, Any]:
 
 
 class Writer:
-    """Takes the writes of this node."""
+    """Validates and submits this node's writes, one at a time."""
 
     def __init__(self, engine: Engine, runner: Runner, picture: Picture, portals: Callable[[], Allowed | None] = lambda: None) -> None:
         self._portals = portals
@@ -171,7 +174,7 @@ class Writer:
         self._lock = asyncio.Lock()
 
     def check_digests(self, expected: Expected) -> None:
-        """Raise StaleDigest if a write was made from another state than the present one."""
+        """Raise `StaleDigest` if the expected digests do not match the current state."""
         config = self._picture.config
         if expected.config is not None and expected.config != config.digest:
             raise StaleDigest("configuration", config.digest, expected.config)
@@ -181,19 +184,21 @@ class Writer:
     async def change(
         self, change: Changes | Change, expected: Expected, *, reason: str = "", dry_run: bool = False, known: bool = False
     ) -> Written:
-        """Make one edit of configuration keys: of these, or of what `change` makes of the document whose digests were just checked.
+        """Write changes to configuration keys.
 
-        `known`: these values were stored once. Of an option that does nothing it is told then, and nothing is refused for it.
+        `change` is either the changes or a function that computes them from the document whose digests were just checked. `stored`
+        means that the values were stored before, so an ineffective option causes a warning instead of an error.
 
-        Raises StaleDigest, ConflictOpen, Refused, or the engine's refusal; then nothing has changed, unless it is `outcome-unknown`.
+        Raises `StaleDigest`, `ConflictOpen`, `EditRejected` or the engine's error. Nothing has changed in that case, unless the
+        error is `outcome-unknown`.
         """
 
-        def prepared() -> Changes:
+        def prepare() -> Changes:
             self.check_digests(expected)
             return change(self._picture.config.document) if callable(change) else change
 
         async with self._lock:
-            return await self._write(prepared, reason=reason, dry_run=dry_run, known=known)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, known=known)
 
     async def replace(
         self,
@@ -205,38 +210,41 @@ class Writer:
         may_empty: bool = False,
         known: bool = False,
     ) -> Written:
-        """Make the `config` document this one, in one edit: what is not in it goes. `known` as in `change`.
+        """Replace the `config` document in one write, removing the entries that `document` omits. See `change` for `stored`.
 
-        Raises NoSection if that would empty it, unless whoever asks said by name that it shall be empty (`may_empty`).
+        Raises `NoSection` if the configuration would become empty, unless the user requested that explicitly (`may_empty`).
         """
 
-        def prepared() -> Changes:
+        def prepare() -> Changes:
             self.check_digests(expected)
-            present = self._picture.config.document
+            current = self._picture.config.document
             wanted = headers_by_wwid(document, self._picture)
             if not may_empty:
-                check_replaced(wanted, present)
-            changes: dict[str, Options | None] = {key: None for key in present if is_config_key(key) and key not in wanted}
+                check_replaced(wanted, current)
+            changes: dict[str, Options | None] = {key: None for key in current if is_config_key(key) and key not in wanted}
             return changes | wanted
 
         async with self._lock:
-            return await self._write(prepared, reason=reason, dry_run=dry_run, known=known)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, known=known)
 
     async def resolve(
         self, key: str, dots: list[str], *, take: int | None, value: Options | None, reason: str, dry_run: bool = False
     ) -> Written:
-        """End a conflict: replace exactly the siblings named by `dots` with one value (the 1-based `take`th of them, or `value`)."""
+        """Resolve a conflict by replacing exactly the siblings in `dots` with one value.
+
+        The value is that of sibling number `take` (counted from 1), or `value` if `take` is None.
+        """
         async with self._lock:
             self._resolved(key, dots, take, value)
             covers = {key: tuple(_dot(dot) for dot in dots)}
-            prepared = partial(self._resolved, key, dots, take, value)
-            return await self._write(prepared, reason=reason, dry_run=dry_run, covers=covers, known=take is not None)
+            prepare = partial(self._resolved, key, dots, take, value)
+            return await self._write(prepare, reason=reason, dry_run=dry_run, covers=covers, known=take is not None)
 
     async def record(self, changes: Changes, *, reason: str = "", dry_run: bool = False, over_conflict: bool = False) -> Dot | None:
-        """Make one edit of keys that are in no document (members, acknowledgements); None in a dry run.
+        """Write keys that belong to no document, such as members and acknowledgements. Returns the edit, or None in a dry run.
 
-        Raises ConflictOpen, or the engine's refusal; a dry run the same. `over_conflict` replaces concurrent values too: else a member
-        could keep itself from being retired by making some.
+        Raises `ConflictOpen` or the engine's error, also in a dry run. With `over_conflict`, conflicting values are replaced.
+        Without that option, a member could prevent its own retirement by creating a conflict.
         """
         async with self._lock:
             for key in changes:
@@ -245,10 +253,10 @@ class Writer:
             dots = await self._runner.submit_parts([_edit(changes, reason)], dry_run=dry_run)
             return dots[0] if dots else None
 
-    # -- inside the lock ----------------------------------------------------------------------------------------------
+    # -- called with the lock held ------------------------------------------------------------------------------------
 
     def _resolved(self, key: str, dots: list[str], take: int | None, value: Options | None) -> Changes:
-        """The change that ends a conflict."""
+        """Check a conflict resolution against the current siblings and return its change."""
         siblings = {str(s.dot): s for s in self._engine.replica.fold.siblings(key)}
         if not self._engine.replica.fold.in_conflict(key):
             raise UsageError(f"{key} has no open conflict", code="no-conflict")
@@ -279,56 +287,56 @@ class Writer:
 
     async def _write(
         self,
-        prepared: Callable[[], Changes],
+        prepare: Callable[[], Changes],
         *,
         reason: str,
         dry_run: bool,
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
         known: bool = False,
     ) -> Written:
-        """Make the changes that `prepared` tells of the state as it is whenever that is asked."""
+        """Validate and submit the changes that `prepare` computes. `prepare` is called again for each attempt."""
         kind = CHANGE if covers is None else RESOLVE
-        for beside in (True, True, False):  # at last without giving way: others may write all the time
-            changes, fold = storages_by_wwid(prepared(), self._picture), self._engine.replica.fold
+        for may_yield in (True, True, False):  # the last attempt does not yield, so that constant remote edits cannot starve it
+            changes, registers = storages_by_wwid(prepare(), self._picture), self._engine.replica.fold
             if covers is None:
                 for key in changes:
-                    if fold.in_conflict(key):
+                    if registers.in_conflict(key):
                         raise ConflictOpen(key)
-                changes = {key: value for key, value in changes.items() if in_document(key) or fold.value(key) != value}
-            before, clock = self._picture.config.document, dict(fold.clock)
+                changes = {key: value for key, value in changes.items() if in_document(key) or registers.value(key) != value}
+            before, clock = self._picture.config.document, dict(registers.clock)
             large = len(before) + len(changes) > AT_ONCE
-            judge = self._known(beside=large)
-            made = small_draft(before, self._picture.config.order, changes, judge, stored=known) if covers is None else None
-            if made is not None:
-                large = large and not made.changes.keys() <= before.keys()  # a new LUN is looked for among all that nodes see
+            context = self._known(beside=large)
+            validated = small_draft(before, self._picture.config.order, changes, context, stored=known) if covers is None else None
+            if validated is not None:
+                large = large and not validated.changes.keys() <= before.keys()  # a new LUN is searched among all reported LUNs
                 break
-            room = self._engine.room(_edit({}, reason, kind, covers))
-            work = partial(draft, before, changes, judge, room, whole=covers is not None, stored=known)
-            made = await aside(work) if beside and large else work()
-            if not (beside and large) or self._engine.replica.fold.clock == clock:
+            max_bytes = self._engine.room(_edit({}, reason, kind, covers))
+            work = partial(draft, before, changes, context, max_bytes, whole=covers is not None, stored=known)
+            validated = await aside(work) if may_yield and large else work()
+            if not (may_yield and large) or self._engine.replica.fold.clock == clock:
                 break
-        assert made is not None, "the last try gives one"
-        if made.errors:
-            raise Refused(made.errors)
-        edits = [_edit(part, reason, kind, covers) for part in made.parts]
-        if not edits and self._engine.outcome_unknown:  # it may be meant to take that edit back
+        assert validated is not None, "the last try gives one"
+        if validated.errors:
+            raise Refused(validated.errors)
+        edits = [_edit(part, reason, kind, covers) for part in validated.parts]
+        if not edits and self._engine.outcome_unknown:  # the user may be trying to undo the edit whose outcome is unknown
             message = "this changes nothing here, but other nodes may have an edit that this node's disk did not take: nothing was written"
             raise UnavailableError(message, code=STORAGE_FAILED, hint="write on another node")
         if len(edits) > 1:
             edits = [replace(edit, reason=_part(reason, number, len(edits))) for number, edit in enumerate(edits, start=1)]
         dots = await self._runner.submit_parts(edits, dry_run=dry_run) if edits else ()
-        told = partial(outcome, before, made, judge)  # after the edit went out: nobody but the writer waits for it
-        return Written(made, await aside(told) if large else told(), dots, dry_run)
+        summarize = partial(outcome, before, validated, context)  # runs after the edit is sent, so only the client waits for it
+        return Written(validated, await aside(summarize) if large else summarize(), dots, dry_run)
 
     def _known(self, *, beside: bool) -> Known:
-        """What a draft is judged by; `beside` the event loop, by what does not change meanwhile."""
+        """Return the context for validating a draft. For use in a worker thread, the host facts are frozen."""
         members = [member.name for member in self._engine.replica.registry.active]
         hosts, me = self.hosts.at_present() if beside else self.hosts, self._engine.member
         return Known(hosts, self._picture.models, self._picture.texts, members, self._portals(), me is not None and me.role is Role.ADMIN)
 
 
 def _part(reason: str, number: int, count: int) -> str:
-    """The reason of one of several edits, which says so: who finds only some of them knows that there are more."""
+    """Add "part N of M" to the reason, so that a reader who sees only some of the edits knows that there are more."""
     part = f"part {number} of {count}"
     return f"{reason[:4000]} ({part})" if reason else part
 
@@ -340,5 +348,5 @@ def _edit(changes: Changes, reason: str, kind: str = CHANGE, covers: Mapping[str
 def _dot(text: str) -> Dot:
     try:
         return parse_dot(text)
-    except ValueError as fault:
-        raise UsageError(str(fault), code="bad-dots") from None
+    except ValueError as error:
+        raise UsageError(str(error), code="bad-dots") from None

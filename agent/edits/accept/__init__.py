@@ -1,1 +1,1 @@
-"""Edits with which an admin accepts a changed set of paths, a disk or a size."""
+"""Acceptances: edits with which an admin accepts changed paths, lost NVMe namespaces, a disk identity or a smaller size."""

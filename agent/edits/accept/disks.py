@@ -24,7 +24,7 @@ from store.replica.feature_level import DISK_ACCEPTANCES
 
 
 class ConfirmedDisk(NamedTuple):
-    """What each node reports, what is confirmed, and the edit (None in a dry run)."""
+    """The disk that each node reports, the confirmed values, and the edit (None in a dry run)."""
 
     disks: dict[str, DiskDetail]
     confirmation: Confirmation
@@ -71,7 +71,7 @@ async def accept_size(picture: Picture, writer: Writer, wwid: str, *, shown: int
         raise UsageError(message, code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems and what to do")
     row = _row_with(picture, wwid, (LUN_SHRUNK,), "is not reported as shrunk")
     current = {node: report for node, report in sorted(disk_reports(row.nodes).items()) if report.current}
-    sizes = {min(seen) for node, report in current.items() if LUN_SHRUNK in report.risks and (seen := _path_sizes(row, node))}
+    sizes = {min(path_sizes) for node, report in current.items() if LUN_SHRUNK in report.risks and (path_sizes := _path_sizes(row, node))}
     sizes = sizes or {report.disk.accepted_size for report in current.values() if report.disk.accepted_size}
     if not sizes:
         hint = f"Rescan the LUN's paths on a node that is online. `pathmesh lun show {wwid}` lists the nodes"
@@ -85,11 +85,11 @@ async def accept_size(picture: Picture, writer: Writer, wwid: str, *, shown: int
     return AcceptedSize(size, {node: report.disk.size_bytes for node, report in current.items() if report.disk.size_bytes}, edit)
 
 
-def _row_with(picture: Picture, wwid: str, codes: Collection[Code], otherwise: str) -> Row:
+def _row_with(picture: Picture, wwid: str, codes: Collection[Code], complaint: str) -> Row:
     """Return the LUN's row, provided that it has one of these problems and that all nodes understand the acceptance."""
     row = picture.rows(MULTIPATH_MAP).get(wwid)
-    if row is None or not any(found.code in codes for found in row.findings):
-        raise UsageError(f"LUN {wwid} {otherwise}", code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems")
+    if row is None or not any(finding.code in codes for finding in row.findings):
+        raise UsageError(f"LUN {wwid} {complaint}", code="nothing-to-accept", hint=f"`pathmesh lun show {wwid}` lists its problems")
     if picture.config.level < DISK_ACCEPTANCES:
         message = f"the cluster is at feature level {picture.config.level}, and this command requires level {DISK_ACCEPTANCES}"
         hint = f"Upgrade all nodes, then check the effects with `pathmesh cluster level --raise {DISK_ACCEPTANCES} --dry-run`"

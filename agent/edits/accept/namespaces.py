@@ -26,19 +26,21 @@ def namespace_losses(picture: Picture, nqn: str, nodes: Sequence[str] | None, on
 
     Raises UsageError if a node in `nodes` does not report the subsystem or is unreachable.
     """
-    row, reporters = picture.rows(NVME_SUBSYSTEM)[nqn], picture.reporters()
+    row, freshness = picture.rows(NVME_SUBSYSTEM)[nqn], picture.reporters()
     losses = {}
     for name in sorted(row.nodes) if nodes is None else nodes:
         if name not in row.nodes:
             raise UsageError(f"{name} does not report the NVMe subsystem {nqn}", code="not-found")
         cell = picture.cell(name, NVME_SUBSYSTEM, nqn)
-        if cell is None or reporters.get(name) is not Reporter.FRESH:
+        if cell is None or freshness.get(name) is not Reporter.FRESH:
             if nodes is not None:
                 raise UsageError(f"{name}: the state of {nqn} is unknown now, so nothing can be accepted there", code="cell-unknown")
             continue
         detail = cell.read(SubsystemDetail)
-        lost = [each.wwid for each in detail.lost_namespaces or ()]
-        paths = [path_entry(each.wwid, controller) for each in detail.namespaces or () for controller in each.missing_paths or ()]
+        lost = [namespace.wwid for namespace in detail.lost_namespaces or ()]
+        paths = [
+            path_entry(namespace.wwid, controller) for namespace in detail.namespaces or () for controller in namespace.missing_paths or ()
+        ]
         entries = [entry for entry in (*lost, *paths) if not only or entry.partition(" ")[0] == only]
         if entries:
             losses[name] = NamespaceLosses(entries, 0 if only else max(0, (detail.lost_namespace_count or 0) - len(lost)))
@@ -59,9 +61,9 @@ async def accept_namespaces(
     if not losses:
         return None
     now = round(time.time())
-    term = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
+    expiry = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
     changes = {
-        f"ack/{name}/{ACCEPTANCE_PREFIX}{nqn}": {"paths": "\n".join(lost.entries), "reason": reason, "by": by, **term}
+        f"ack/{name}/{ACCEPTANCE_PREFIX}{nqn}": {"paths": "\n".join(lost.entries), "reason": reason, "by": by, **expiry}
         for name, lost in losses.items()
     }
     return await writer.record(changes, reason=reason or f"accepted the lost namespaces of {nqn}", dry_run=dry_run)

@@ -1,4 +1,4 @@
-"""Accepting the paths that a LUN has now as those that it is expected to have."""
+"""Acceptance of a LUN's current paths as its expected paths."""
 
 import time
 from collections.abc import Mapping, Sequence
@@ -23,38 +23,38 @@ _HIDES = "that would hide a failure; repair the paths or disable the LUN"
 
 
 class Paths(NamedTuple):
-    """A node's paths by their identities: those that stay expected, and those that nobody waits for any longer."""
+    """The path identities of one node: those that remain expected (`kept`) and those that no longer are (`given_up`)."""
 
     kept: tuple[str, ...]
     given_up: tuple[str, ...]
     failing: tuple[str, ...] = ()
-    """Those of the kept ones that are not usable."""
+    """The kept paths that are not usable."""
     expected: int = 0
-    """How many were expected so far; a number alone names no path."""
+    """The number of paths expected so far. The expectation may be only a number, without path identities."""
     configured: bool = False
-    """Whether `expected-paths` says so: no acceptance changes that."""
+    """Whether the number comes from the `expected-paths` option, which an acceptance does not override."""
 
     def warning(self, wwid: str) -> str:
-        """What is left, where that is a risk; else empty."""
-        usable, said = [path for path in self.kept if path not in self.failing], []
+        """Return a warning if the remaining paths pose a risk, or an empty string."""
+        usable, warnings = [path for path in self.kept if path not in self.failing], []
         before = max(self.expected, len(self.kept) + len(self.given_up))
         if len(usable) == 1:
-            said.append("one path left: if it fails, the LUN is down there")
+            warnings.append("one path left: if it fails, the LUN is down there")
         elif before > len(self.kept) and usable:
             shared = ", all through one port" if single_failure_domain(usable) else ""
-            said.append(f"{len(usable)} usable paths are left of {before}{shared}")
+            warnings.append(f"{len(usable)} usable paths are left of {before}{shared}")
         if self.failing:
-            said.append(f"there but not usable, and still expected: {listed(self.failing, 3)}")
+            warnings.append(f"there but not usable, and still expected: {listed(self.failing, 3)}")
         if self.configured and 0 < len(self.kept) < self.expected:
             command = f"pathmesh lun set {wwid} expected-paths={len(self.kept)}"
-            said.append(f"{self.expected} stay expected, as expected-paths says: `{command}` lowers that on all nodes")
-        return "; ".join(said)
+            warnings.append(f"{self.expected} stay expected, as expected-paths says: `{command}` lowers that on all nodes")
+        return "; ".join(warnings)
 
 
 class AcceptedPaths(NamedTuple):
-    """The paths by node, the nodes that were left out with the reason's code, and the edit that says so (None if none is made).
+    """The accepted paths by node, the skipped nodes with a reason code, and the edit (None if no edit was made).
 
-    `still_expected` are those of which no path is left, and that should have the LUN all the same: there it stays missing.
+    `still_expected` lists the nodes that have no path left but should still have the LUN. The LUN remains missing on those nodes.
     """
 
     paths: dict[str, Paths]
@@ -75,22 +75,24 @@ async def accept(
     dry_run: bool,
     shown: Mapping[str, Sequence[str]] | None = None,
 ) -> AcceptedPaths:
-    """Make the paths that are there now, usable or not, the expected ones, on these nodes or on all that carry the LUN.
+    """Make the current paths, usable or not, the expected paths on `nodes`, or on all nodes that report the LUN.
 
-    A native NVMe subsystem is accepted by its NQN. `by` is the node that was asked. `shown` are the paths by node that whoever accepts was
-    shown: exactly these are accepted or nothing. Without `nodes`, those whose state is not known or that see no path at all are left out:
-    that a LUN is gone from a node is accepted only there where somebody asked for it by the node's name.
+    A native NVMe subsystem is identified by its NQN. `by` is the node that received the request. `shown` contains the paths that
+    the user was shown for each node: either exactly these are accepted, or nothing is.
 
-    UsageError `not-found` or `cell-unknown` if there is nothing to accept, `nothing-usable` if a node sees paths and can use none of them;
-    ConflictError `accept-changed` if it is not what was shown.
+    Without `nodes`, a node is skipped if its state is unknown or it sees no path. The loss of a whole LUN is accepted only on nodes
+    that the user names explicitly.
+
+    Raises UsageError `not-found` or `cell-unknown` if there is nothing to accept, and `nothing-usable` if a node sees paths but
+    cannot use any. Raises ConflictError `accept-changed` if the paths differ from `shown`.
     """
     kind = NVME_SUBSYSTEM if wwid in picture.rows(NVME_SUBSYSTEM) else MULTIPATH_MAP
     row = picture.rows(kind).get(wwid)
     if row is None or (kind == MULTIPATH_MAP and wwid not in picture.config.model.luns):
-        meant = WwidDigits(picture.config.model.luns).contained_in(wwid)
-        hint = f"did you mean {meant}?" if meant else "see `pathmesh lun ls`"
+        suggestion = WwidDigits(picture.config.model.luns).contained_in(wwid)
+        hint = f"did you mean {suggestion}?" if suggestion else "see `pathmesh lun ls`"
         raise UsageError(f"LUN {wwid} is not on the allow-list: nothing is expected of it", code="not-found", hint=hint)
-    reporters = picture.reporters()
+    freshness = picture.reporters()
     accepted: dict[str, Paths] = {}
     left_out: dict[str, str] = {}
     problems: dict[str, set[str]] = {}
@@ -98,45 +100,47 @@ async def accept(
         if name not in row.nodes:
             raise UsageError(f"{name} does not report LUN {wwid}", code="not-found")
         cell = picture.cell(name, kind, wwid)
-        if reporters.get(name) is not Reporter.FRESH or cell is None or cell.state == "unknown":
+        if freshness.get(name) is not Reporter.FRESH or cell is None or cell.state == "unknown":
             if nodes is not None:
                 raise UsageError(f"{name}: the state of LUN {wwid} is unknown now, so its paths cannot be accepted", code="cell-unknown")
             left_out[name] = "cell-unknown"
             continue
-        found = _paths(name, wwid, cell)
-        if found.kept or nodes is not None:
-            accepted[name] = found
+        node_paths = _paths(name, wwid, cell)
+        if node_paths.kept or nodes is not None:
+            accepted[name] = node_paths
             problems[name] = {*cell.reasons, *cell.read(MapDetail).flags}
         else:
             left_out[name] = "no-paths"
     if not accepted:
         raise _nothing(wwid, left_out)
     expected = picture.config.expected.get(wwid)
-    still = frozenset(name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes)
+    still_expected = frozenset(
+        name for name, paths in accepted.items() if not paths.kept and expected is not None and name in expected.nodes
+    )
     _as_shown(wwid, {name: paths.kept for name, paths in accepted.items()}, shown)
     now = round(time.time())
-    term = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
+    expiry = {"expires": ""} if expires_seconds is None else {"since": str(now), "expires": str(now + expires_seconds)}
     changes = {
-        f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **term} for name, paths in accepted.items()
+        f"ack/{name}/{wwid}": {"paths": "\n".join(paths.kept), "reason": reason, "by": by, **expiry} for name, paths in accepted.items()
     }
     acks = picture.config.acks
     for name in accepted:
         key = f"ack/{name}/{wwid}"
         if NO_OPTIMIZED in problems[name] or (key in acks and NON_OPTIMIZED in acks[key][1]):  # accepting again must not undo it
             changes[key][NON_OPTIMIZED] = "yes"
-    same = all(key in acks and acks[key][1] == value for key, value in changes.items())
-    same = same and all(map(_ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
-    if same and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
-        return AcceptedPaths(accepted, left_out, None, still)
+    unchanged = all(key in acks and acks[key][1] == value for key, value in changes.items())
+    unchanged = unchanged and all(map(_ENDED_BY_ACCEPTING.isdisjoint, problems.values()))
+    if unchanged and not any(paths.given_up for paths in accepted.values()):  # paths may have been learned and lost since
+        return AcceptedPaths(accepted, left_out, None, still_expected)
     edit = await writer.record(changes, reason=reason or f"accepted the paths of {wwid}", dry_run=dry_run)
-    return AcceptedPaths(accepted, left_out, edit, still)
+    return AcceptedPaths(accepted, left_out, edit, still_expected)
 
 
 def _paths(node: str, wwid: str, cell: CellView) -> Paths:
-    """What accepting means on one node. UsageError `nothing-usable` if there are paths and none of them can be used."""
+    """Return the paths to keep and to give up on one node. Raises UsageError `nothing-usable` if no visible path is usable."""
     detail = cell.read(MapDetail)
     classes = {path.id: path.cls for path in detail.path_list if path.id}
-    usable = [path for path, found in classes.items() if found in _USABLE]
+    usable = [path for path, path_class in classes.items() if path_class in _USABLE]
     visible = max(len(classes), detail.paths["visible"])
     if visible and not usable:
         raise UsageError(f"{node}: no path of LUN {wwid} is usable, of {visible} that are visible", code="nothing-usable", hint=_HIDES)
@@ -156,12 +160,12 @@ def _nothing(wwid: str, left_out: Mapping[str, str]) -> UsageError:
 
 
 def no_more(wwid: str) -> str:
-    """What ends the wait for a LUN that does not come back, where accepting paths does not."""
+    """Return a hint for a LUN that will not come back, for cases in which accepting its paths does not clear the problem."""
     return f"If the LUN is gone permanently, run `pathmesh lun rm {wwid}`. If only some nodes need it, list them in its option `nodes`"
 
 
 def _as_shown(wwid: str, now: Mapping[str, Sequence[str]], shown: Mapping[str, Sequence[str]] | None) -> None:
-    """ConflictError `accept-changed` if the paths are not those that were shown, in whatever order."""
+    """Raise ConflictError `accept-changed` if the paths differ from those that were shown. Their order does not matter."""
     if shown is None:
         return
     for name in sorted({*now, *shown}):

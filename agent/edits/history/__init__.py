@@ -1,1 +1,1 @@
-"""The history of configuration edits, their reversal and their rollout."""
+"""Edit history: listing past edits, reverting them and tracking their rollout."""

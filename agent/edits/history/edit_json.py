@@ -1,4 +1,4 @@
-"""One edit as people and scripts see it: what it did to each key, what became of that, and what was written beside it."""
+"""The JSON and text forms of an edit: its changes to each key, their current state, and the concurrent edits."""
 
 import heapq
 from collections.abc import Sequence
@@ -22,7 +22,10 @@ CONCURRENT_SHOWN = 16
 
 
 def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | None = None, sought: str | None = None) -> dict[str, Any]:
-    """One edit; of its keys at most so many are told, the `sought` one among them. `past` must know all of the edit's keys."""
+    """Return the JSON form of an edit. `past` must cover all keys of the edit.
+
+    The changes of at most `keys` keys are listed, and the key `sought` is always one of them.
+    """
     edit = signed.edit
     void = replica.is_void(signed)
     shown = sorted(sorted(edit.changes, key=lambda key: (key != sought, key))[:keys])
@@ -44,37 +47,37 @@ def entry_json(replica: Replica, signed: SignedEdit, past: Past, *, keys: int | 
 
 
 def short(dot: Dot) -> str:
-    """An edit's name with its actor cut short, for messages."""
+    """Return an edit's id with an abbreviated actor, for use in messages."""
     return f"{dot.actor.hex()[:8]}:{dot.counter}"
 
 
 def writer_of(replica: Replica, sibling: Sibling) -> str:
-    """Who wrote a value: the person beside the node."""
+    """Return the user and the node that wrote a value."""
     return who(sibling.author, person_of(replica.signed(sibling.dot)))
 
 
-def applied_one(fold: Fold, key: str) -> str:
-    """Whose of the concurrent values of a key all nodes apply, in words."""
-    winner = fold.winner(key)
+def applied_one(registers: Fold, key: str) -> str:
+    """Describe which of a key's concurrent values all nodes apply."""
+    winner = registers.winner(key)
     return "" if winner is None else f"the {'removal' if winner.value is None else 'value'} of {winner.author} is applied"
 
 
-def why_applied(fold: Fold, key: str) -> str:
-    """Why all nodes apply that one of the concurrent values of a key."""
-    if value_stays(key, fold.level) and any(s.value is None for s in fold.siblings(key)):
+def why_applied(registers: Fold, key: str) -> str:
+    """Explain why the winner among a key's concurrent values was chosen."""
+    if value_stays(key, registers.level) and any(s.value is None for s in registers.siblings(key)):
         return "a value stays in force beside a removal"
     return "it is the last in the order that all nodes share"
 
 
 def edit_line(edit: Edit, author: str, *, late: bool = False) -> str:
-    """An edit in one line for people: who did what, and why."""
-    what, reason = f"changed {_named(sorted(edit.changes))}", edit.reason
+    """Summarize an edit in one line: its author, action and reason."""
+    action, reason = f"changed {_named(sorted(edit.changes))}", edit.reason
     key, value = next(iter(edit.changes.items()))
     if len(edit.changes) == 1 and key.startswith(MAINTENANCE):
         name = key.removeprefix(MAINTENANCE)
-        what = f"{'ended' if value is None else 'began'} the maintenance of {name}"
+        action = f"{'ended' if value is None else 'began'} the maintenance of {name}"
         reason = "" if reason == maintenance_reason(name, on=value is not None) else reason
-    return f"{author} {what}{' (late)' if late else ''}{': ' if reason else ''}{reason}"
+    return f"{author} {action}{' (late)' if late else ''}{': ' if reason else ''}{reason}"
 
 
 def _named(keys: Sequence[str]) -> str:
@@ -82,16 +85,16 @@ def _named(keys: Sequence[str]) -> str:
 
 
 def is_late(replica: Replica, edit: Edit) -> bool:
-    """Whether the edit came back after its time: told again by a node that had fallen behind, or by a member retired meanwhile."""
+    """Return whether the edit arrived late: it was reissued by a node that was behind, or its author had been retired."""
     return edit.kind == LATE or _after_retirement(replica, edit)
 
 
 def _state(replica: Replica, edit: Edit, key: str, past: Past) -> str:
-    """What became of the edit's value of a key: `applied`, `conflict` (one of several values now) or `superseded`."""
+    """Return the state of the edit's value for a key: `applied`, `conflict` (one of several current values) or `superseded`."""
     siblings = replica.fold.siblings(key)
     if any(s.dot == edit.dot for s in siblings):
         return "conflict" if replica.fold.in_conflict(key) else "applied"
-    removed = not siblings and edit.changes[key] is None  # the record of a removal goes once everybody has it
+    removed = not siblings and edit.changes[key] is None  # a tombstone is compacted once all members have it
     return "applied" if removed and past.later(edit, key) is None else "superseded"
 
 
@@ -102,8 +105,8 @@ def _overall(states: set[str]) -> str:
 
 
 def _change(replica: Replica, edit: Edit, key: str, state: str, past: Past) -> dict[str, Any]:
-    """What the edit did to one key. Without `before_known` every option that it has now is listed, with nothing before."""
-    known, before = past.before(edit, key)
+    """Describe the edit's change to one key. If the previous value is unknown, all new options are listed without old values."""
+    before_known, before = past.before(edit, key)
     after = edit.changes[key]
     old, new = before or {}, after or {}
     names = sorted(name for name in old.keys() | new.keys() if old.get(name) != new.get(name))
@@ -111,10 +114,10 @@ def _change(replica: Replica, edit: Edit, key: str, state: str, past: Past) -> d
     return {
         "key": key,
         "name": (new.get("alias") or old.get("alias")) if key.startswith(WWID_PREFIX) else None,
-        "action": _action(known, before, after),
+        "action": _action(before_known, before, after),
         "state": state,
         "winner": winner is not None and winner.dot == edit.dot,
-        "before_known": known,
+        "before_known": before_known,
         "options": [{"option": name, "before": old.get(name), "after": new.get(name)} for name in names],
     }
 
@@ -130,17 +133,17 @@ def _action(known: bool, before: Options | None, after: Options | None) -> str:
 
 
 def _concurrent(edit: Edit, past: Past) -> list[str]:
-    """Edits of the same keys that had not seen this one, nor this one them; the newest of them."""
-    found: dict[Dot, Edit] = {}
+    """Return the ids of the newest edits that touch the same keys and are concurrent with this edit."""
+    concurrent: dict[Dot, Edit] = {}
     for key in edit.changes:
         for other in past.touching(key):
             if other.dot != edit.dot and not covers(edit.context, other.dot) and not covers(other.context, edit.dot):
-                found[other.dot] = other
-    return [str(other.dot) for other in heapq.nlargest(CONCURRENT_SHOWN, found.values(), key=rank)]
+                concurrent[other.dot] = other
+    return [str(other.dot) for other in heapq.nlargest(CONCURRENT_SHOWN, concurrent.values(), key=rank)]
 
 
 def _after_retirement(replica: Replica, edit: Edit) -> bool:
-    """Whether the edit's author was retired by somebody who had not seen it."""
+    """Return whether the edit's author was retired by an edit that had not seen this edit."""
     member = replica.registry.by_actor.get(edit.owner)
     if member is None or member.state is not MemberState.RETIRED:
         return False
@@ -150,5 +153,5 @@ def _after_retirement(replica: Replica, edit: Edit) -> bool:
 
 
 def _retires(member: Member, value: Options | None) -> bool:
-    told = read_member(member.name, value) if value is not None else None
-    return told is not None and told.actor == member.actor and told.state is MemberState.RETIRED
+    record = read_member(member.name, value) if value is not None else None
+    return record is not None and record.actor == member.actor and record.state is MemberState.RETIRED

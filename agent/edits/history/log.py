@@ -1,7 +1,8 @@
-"""Who changed what, and why: the edits that this node still knows, what each did to each key, and how one is undone.
+"""Queries on the edit history, and reverting an edit.
 
-Known are the edits in the log and those that were collected from it and kept in the database for this. They are listed newest first in an
-order that is the same on every node. What a key was before an edit follows from the edit's causal past, never from the clock on the wall.
+The history consists of the edits in the log and the compacted edits that are archived in the database. Edits are listed newest
+first, in an order that is the same on every node. The value of a key before an edit is derived from the edit's causal past, never
+from wall-clock time.
 """
 
 import asyncio
@@ -29,23 +30,26 @@ from store.replica.edits import Edit, EditError, SignedEdit, decode_edit
 from store.replica.replica import Replica
 
 PAGE = 256
-"""Edits fetched at a time; after as many keys everything else on this node gets its turn."""
+"""The number of archived edits fetched per query. A scan also yields to the event loop after this many keys."""
 KEYS_SHOWN = 32
-"""Keys of one edit that a list tells the changes of; a single edit is told whole."""
+"""The maximum number of keys per edit whose changes are shown in a list. A request for a single edit shows all keys."""
 ACKS = "ack/"
 
 log = structlog.get_logger("history")
 
 
 class Archive(Protocol):
-    """Where collected edits are kept."""
+    """The storage for compacted edits."""
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
-        """At most `limit` collected edits with their places, newest first, from below the place `before`. May raise UnavailableError."""
+        """Return up to `limit` archived edits and their positions, newest first, below position `before`.
+
+        May raise UnavailableError.
+        """
 
 
 class ChangedSince(ConflictError):
-    """What is to be undone was changed again."""
+    """A key of the edit to revert has been changed again by a later edit."""
 
     def __init__(self, key: str, edit: Dot, by: str) -> None:
         super().__init__(
@@ -57,7 +61,7 @@ class ChangedSince(ConflictError):
 
 
 class _Known(NamedTuple):
-    """One pass over all known edits."""
+    """The result of one scan of the history: the selected edits, whether more edits match, and the dots of all known edits."""
 
     chosen: list[SignedEdit]
     more: bool
@@ -65,7 +69,7 @@ class _Known(NamedTuple):
 
 
 class History:
-    """The edits that this node knows, as people see them. One question at a time: a long log is a lot to read."""
+    """The edit history of this node. Queries run one at a time, because scanning a long log is expensive."""
 
     def __init__(self, engine: Engine, picture: Picture, writer: Writer, archive: Archive) -> None:
         self._engine = engine
@@ -76,73 +80,81 @@ class History:
         self._aliases: tuple[Vector, dict[str, set[str]]] = ({}, {})
 
     async def page(self, key: str | None, most: int, cursor: str | None = None) -> dict[str, Any]:
-        """The newest edits, of `key` alone if one is given, from below `cursor` on; fewer than `most` if they grow long.
+        """Return a page of up to `count` edits, newest first, starting after `cursor`. The page is shorter if the edits are large.
 
-        `key`: a key, a storage's id, or a LUN by any name. `next` continues where the answer ends. UsageError `not-found`, `malformed`.
+        `key` restricts the page to a key, a storage id or a LUN by any of its names. The result's `next` is the cursor of the next
+        page. Raises UsageError: `not-found`, `malformed`.
         """
-        wanted, known_here = self._key(key) if key is not None else (None, True)
+        resolved_key, exists = self._key(key) if key is not None else (None, True)
         below = _read_cursor(cursor) if cursor is not None else None
         async with self._one_at_a_time:
             replica = self._engine.replica
-            if key is not None and not known_here:
-                wanted = await self._once_called(replica, key.strip()) or wanted
-            known = await self._choose(replica, lambda signed: wanted is None or wanted in signed.edit.changes, most, below)
-            past = await self._past(replica, known)
+            if key is not None and not exists:
+                resolved_key = await self._once_called(replica, key.strip()) or resolved_key
+            scan = await self._choose(replica, lambda signed: resolved_key is None or resolved_key in signed.edit.changes, most, below)
+            past = await self._past(replica, scan)
             entries: list[bytes] = []
             size, last = 0, None
-            for signed in known.chosen:
-                entry = msgspec.json.encode(entry_json(replica, signed, past, keys=KEYS_SHOWN, sought=wanted))
+            for signed in scan.chosen:
+                entry = msgspec.json.encode(entry_json(replica, signed, past, keys=KEYS_SHOWN, sought=resolved_key))
                 if entries and size + len(entry) > limit("history_answer_bytes"):
                     break
                 entries.append(entry)
                 size, last = size + len(entry), signed.edit
                 await asyncio.sleep(0)
-            more = last is not None and (known.more or len(entries) < len(known.chosen))
-            following = _cursor(last) if last is not None and more else None
-        if key is not None and not known_here and not known.chosen and below is None:
+            more = last is not None and (scan.more or len(entries) < len(scan.chosen))
+            next_cursor = _cursor(last) if last is not None and more else None
+        if key is not None and not exists and not scan.chosen and below is None:
             raise self._unknown(key)
-        return {"key": wanted, "edits": [msgspec.Raw(entry) for entry in entries], "next": following}
+        return {"key": resolved_key, "edits": [msgspec.Raw(entry) for entry in entries], "next": next_cursor}
 
     async def newest(self, wanted: Callable[[str], bool]) -> Dot | None:
-        """The newest edit of a key that is wanted; None if nobody ever wrote one.
+        """Return the newest edit of any key for which `matches` is true, or None if no such key was ever written.
 
-        Asked of the edits themselves too: a removal leaves no trace in the state once every member has it.
+        The edits are searched as well as the registers, because a removal leaves no trace in the registers once every member has it.
         """
         async with self._one_at_a_time:
             replica = self._engine.replica
-            known = await self._choose(replica, lambda signed: any(map(wanted, signed.edit.changes)) and not replica.is_void(signed), 1)
-        fold = replica.fold
-        ranks = [(*sibling.rank, sibling.dot.counter) for key in fold if wanted(key) for sibling in fold.siblings(key)]
-        ranks += [rank(signed.edit) for signed in known.chosen]
+            scan = await self._choose(replica, lambda signed: any(map(wanted, signed.edit.changes)) and not replica.is_void(signed), 1)
+        registers = replica.fold
+        ranks = [(*sibling.rank, sibling.dot.counter) for key in registers if wanted(key) for sibling in registers.siblings(key)]
+        ranks += [rank(signed.edit) for signed in scan.chosen]
         if not ranks:
             return None
         _, actor, counter = max(ranks)
         return Dot(actor, counter)
 
     async def aliases(self) -> Mapping[str, set[str]]:
-        """Every alias that a known edit gave to a LUN, by WWID. Read anew only after an edit: a search asks while somebody types."""
+        """Return every alias that a known edit gave to a LUN, by WWID.
+
+        The result is cached until the next edit, because search calls this while the user types.
+        """
         async with self._one_at_a_time:
             replica = self._engine.replica
             if (clock := dict(replica.fold.clock)) != self._aliases[0]:
-                found: dict[str, set[str]] = {}
+                aliases: dict[str, set[str]] = {}
                 async for signed in self._edits(replica):
                     for key, value in () if replica.is_void(signed) else signed.edit.changes.items():
                         if value and value.get("alias") and key.startswith(WWID_PREFIX):
-                            found.setdefault(key.removeprefix(WWID_PREFIX), set()).add(value["alias"])
-                self._aliases = (clock, found)
+                            aliases.setdefault(key.removeprefix(WWID_PREFIX), set()).add(value["alias"])
+                self._aliases = (clock, aliases)
             return self._aliases[1]
 
     async def one(self, text: str) -> dict[str, Any]:
-        """One edit, whole. `digest` is that of the document that a revert of it changes. UsageError: `not-found`, `history-gone`, …"""
+        """Return the full JSON form of one edit. Its `digest` is that of the document that a revert would change.
+
+        Raises UsageError, for example `not-found` or `history-gone`.
+        """
         async with self._one_at_a_time:
             replica = self._engine.replica
             signed, past = await self._find(replica, text)
             return entry_json(replica, signed, past) | {"digest": self._digest(signed.edit)}
 
     async def revert(self, text: str, digest: str, *, reason: str = "", dry_run: bool = False) -> Written:
-        """Give each key of an edit the value that it had before, as a new edit made from the document with this digest.
+        """Restore the previous value of each key of an edit, in a new edit based on the document with the given digest.
 
-        Raises ConflictOpen, ChangedSince, UsageError (`history-gone`, `not-revertible`), or what a write raises; then nothing has changed.
+        Raises `ConflictOpen`, `ChangedSince`, UsageError (`history-gone`, `not-revertible`) or any error of a write. Nothing has
+        changed in that case.
         """
         async with self._one_at_a_time:
             replica = self._engine.replica
@@ -161,7 +173,7 @@ class History:
         return await self._writer.change(undo, expected, reason=reason, dry_run=dry_run, known=True)
 
     async def at(self, clocks: Mapping[str, Vector]) -> dict[str, Before]:
-        """What each key was in the state of a clock; of a clock that is an edit's context, or what several have in common."""
+        """Return each key's value at its clock. A clock must be an edit's context or the common part of several contexts."""
         async with self._one_at_a_time:
             replica = self._engine.replica
             dots: list[Dot] = []
@@ -174,21 +186,21 @@ class History:
             return {key: past.at(clock, key) for key, clock in clocks.items()}
 
     def resolve(self, text: str) -> Dot:
-        """The edit that a text names: its name, or so much of its actor that only one fits. UsageError: `not-found`, `ambiguous-edit`."""
+        """Resolve an edit id, whose actor may be abbreviated to a unique prefix. Raises UsageError: `not-found`, `ambiguous-edit`."""
         prefix, colon, number = bare(text).lower().partition(":")
         clock = self._engine.replica.fold.clock
         actors = sorted(actor for actor in clock if prefix and actor.hex().startswith(prefix))
         if colon:
             counter = int(number) if number.isascii() and number.isdigit() and len(number) <= 16 else 0
-            found = [Dot(actor, counter) for actor in actors if 1 <= counter <= clock[actor]]
-        else:  # an actor alone names its edit if it made only one
-            found = [Dot(actor, counter) for actor in actors for counter in dict.fromkeys((1, clock[actor]))]
-        if len(found) == 1:
-            return found[0]
-        if found:
-            among = ", ".join(str(dot) for dot in found[:4])
+            candidates = [Dot(actor, counter) for actor in actors if 1 <= counter <= clock[actor]]
+        else:  # an actor without a counter is enough if the actor made only one edit
+            candidates = [Dot(actor, counter) for actor in actors for counter in dict.fromkeys((1, clock[actor]))]
+        if len(candidates) == 1:
+            return candidates[0]
+        if candidates:
+            examples = ", ".join(str(dot) for dot in candidates[:4])
             raise UsageError(
-                f"{text[:80]!r} names more than one edit, among them {among}",
+                f"{text[:80]!r} names more than one edit, among them {examples}",
                 code="ambiguous-edit",
                 hint="give more of its name, as `pathmesh config history --json` tells it",
             )
@@ -197,7 +209,7 @@ class History:
     # -- reading ------------------------------------------------------------------------------------------------------
 
     async def _edits(self, replica: Replica) -> AsyncIterator[SignedEdit]:
-        """Every known edit once, in turns: one edit may have a thousand keys."""
+        """Yield every known edit once. The scan pauses for the event loop by key count, since an edit may have a thousand keys."""
         keys = 0
         async for signed in self._stored(replica):
             yield signed
@@ -207,41 +219,41 @@ class History:
                 await asyncio.sleep(0)
 
     async def _stored(self, replica: Replica) -> AsyncIterator[SignedEdit]:
-        """The log comes first: what is collected meanwhile is found again in the archive."""
-        seen: set[Dot] = set()
+        """Yield the edits of the log, then those of the archive. In this order, an edit compacted during the scan is not missed."""
+        yielded: set[Dot] = set()
         for dot in _dots(replica.fold.clock):
             if (signed := replica.signed(dot)) is not None:
-                seen.add(dot)
+                yielded.add(dot)
                 yield signed
-        place: int | None = None
-        while rows := await self._archive.history(place, PAGE):
-            for place, raw in rows:
+        position: int | None = None
+        while rows := await self._archive.history(position, PAGE):
+            for position, raw in rows:
                 try:
                     signed = decode_edit(raw)
-                except EditError as fault:
-                    log.warning("a collected edit cannot be read", place=place, why=str(fault))
+                except EditError as error:
+                    log.warning("a collected edit cannot be read", place=position, why=str(error))
                     continue
-                if signed.dot not in seen:
-                    seen.add(signed.dot)
+                if signed.dot not in yielded:
+                    yielded.add(signed.dot)
                     yield signed
 
     async def _choose(
         self, replica: Replica, wanted: Callable[[SignedEdit], bool], most: int, below: tuple[int, bytes, int] | None = None
     ) -> _Known:
-        """The newest edits that are wanted, newest first, and which there are at all."""
+        """Select the newest `count` matching edits that rank below `below`, newest first, and record the dots of all known edits."""
         dots: list[Dot] = []
         heap: list[tuple[tuple[int, bytes, int], SignedEdit]] = []
-        fits = 0
+        match_count = 0
         async for signed in self._edits(replica):
             dots.append(signed.dot)
-            place = rank(signed.edit)
-            if wanted(signed) and (below is None or place < below):
-                fits += 1
-                (heapq.heappush if len(heap) < most else heapq.heappushpop)(heap, (place, signed))
-        return _Known([signed for _, signed in sorted(heap, reverse=True)], fits > most, Runs(dots))
+            order = rank(signed.edit)
+            if wanted(signed) and (below is None or order < below):
+                match_count += 1
+                (heapq.heappush if len(heap) < most else heapq.heappushpop)(heap, (order, signed))
+        return _Known([signed for _, signed in sorted(heap, reverse=True)], match_count > most, Runs(dots))
 
     async def _past(self, replica: Replica, known: _Known) -> Past:
-        """All that is known of the keys of the chosen edits."""
+        """Collect the known history of the keys that the selected edits touch."""
         keys = {key for signed in known.chosen for key in signed.edit.changes}
         edits = []
         if keys:
@@ -252,42 +264,42 @@ class History:
 
     async def _find(self, replica: Replica, text: str) -> tuple[SignedEdit, Past]:
         dot = self.resolve(text)
-        runs: list[Dot] = []
-        found = None
+        dots: list[Dot] = []
+        target = None
         async for signed in self._edits(replica):
-            runs.append(signed.dot)
+            dots.append(signed.dot)
             if signed.dot == dot:
-                found = signed
-        if found is None:
+                target = signed
+        if target is None:
             raise UsageError(
                 f"edit {short(dot)} is no longer known here: it was collected, and its record has gone",
                 code="history-gone",
                 hint="a node that has been in the cluster for longer may still know it",
             )
-        return found, await self._past(replica, _Known([found], False, Runs(runs)))
+        return target, await self._past(replica, _Known([target], False, Runs(dots)))
 
     def _key(self, text: str) -> tuple[str, bool]:
-        """The key that a text names, and whether there is such a thing now: of a LUN that was removed only its edits can tell."""
-        fold, names = self._engine.replica.fold, lun_names(self._picture)
-        of_lun = text.startswith(WWID_PREFIX)
-        if text in (DEFAULTS, OVERRIDES) or text.startswith((STORAGE_PREFIX, MEMBER_PREFIX, ACKS)) or fold.siblings(text):
+        """Resolve a name to a key, and return whether that key is known now. A removed LUN can be found only through its edits."""
+        registers, names = self._engine.replica.fold, lun_names(self._picture)
+        is_lun_key = text.startswith(WWID_PREFIX)
+        if text in (DEFAULTS, OVERRIDES) or text.startswith((STORAGE_PREFIX, MEMBER_PREFIX, ACKS)) or registers.siblings(text):
             return text, True
         if (wwid := names.find(text)) is not None and WWID_PREFIX + wwid in self._picture.config.document:
             return WWID_PREFIX + wwid, True
         for key in (WWID_PREFIX + text, STORAGE_PREFIX + text, MEMBER_PREFIX + text):
-            if fold.siblings(key):
+            if registers.siblings(key):
                 return key, True
-        return WWID_PREFIX + names.existing(text.removeprefix(WWID_PREFIX)), of_lun or wwid is not None
+        return WWID_PREFIX + names.existing(text.removeprefix(WWID_PREFIX)), is_lun_key or wwid is not None
 
     async def _once_called(self, replica: Replica, alias: str) -> str | None:
-        """The key of the LUN that was the last to be written with this alias."""
+        """Return the key of the LUN that was most recently written with this alias."""
 
-        def named(signed: SignedEdit) -> str | None:
+        def key_with_alias(signed: SignedEdit) -> str | None:
             changes = signed.edit.changes.items()
             return next((key for key, value in changes if value and value.get("alias") == alias and key.startswith(WWID_PREFIX)), None)
 
-        known = await self._choose(replica, lambda signed: named(signed) is not None and not replica.is_void(signed), 1)
-        return named(known.chosen[0]) if known.chosen else None
+        scan = await self._choose(replica, lambda signed: key_with_alias(signed) is not None and not replica.is_void(signed), 1)
+        return key_with_alias(scan.chosen[0]) if scan.chosen else None
 
     def _unknown(self, text: str) -> UsageError:
         hint = lun_names(self._picture).hint(text)
@@ -295,7 +307,7 @@ class History:
             hint += "; name what was removed by its key: wwid/…, storage/…, defaults, overrides"
         return UsageError(f"{text[:80]!r}: there is no such entry, LUN or alias", code="not-found", hint=hint)
 
-    # -- undoing ------------------------------------------------------------------------------------------------------
+    # -- reverting ----------------------------------------------------------------------------------------------------
 
     def _digest(self, edit: Edit) -> str:
         config = self._picture.config
@@ -321,23 +333,27 @@ class History:
         return values
 
     async def _writers(self, replica: Replica, dots: set[Dot]) -> dict[Dot, str]:
-        """Who made these edits, collected ones too."""
+        """Return the author of each of these edits, including archived edits."""
         if not dots:
             return {}
-        return {each.dot: who(replica.signed_by(each.edit), person_of(each)) async for each in self._edits(replica) if each.dot in dots}
+        return {
+            signed.dot: who(replica.signed_by(signed.edit), person_of(signed))
+            async for signed in self._edits(replica)
+            if signed.dot in dots
+        }
 
     def _require_untouched(self, edit: Edit, key: str, past: Past, clock: Vector, writers: Mapping[Dot, str]) -> None:
-        """Raise unless the edit's value of the key is the only one there is now."""
-        fold = self._engine.replica.fold
-        if fold.in_conflict(key):
+        """Raise an error unless the edit's value is still the only value of the key."""
+        registers = self._engine.replica.fold
+        if registers.in_conflict(key):
             raise ConflictOpen(key)
-        siblings = fold.siblings(key)
+        siblings = registers.siblings(key)
         if [s.dot for s in siblings] == [edit.dot]:
             return
         newer = max((s for s in siblings if s.dot != edit.dot), key=lambda s: s.rank, default=None)
         if newer is not None:
             raise ChangedSince(key, newer.dot, writer_of(self._engine.replica, newer))
-        later = past.later(edit, key)  # the key is gone, and so is the record of its removal
+        later = past.later(edit, key)  # the key was removed and its tombstone has been compacted
         if later is not None:
             raise ChangedSince(key, later.dot, writers.get(later.dot, later.author))
         if edit.changes[key] is not None or not past.complete_since(edit, clock):
@@ -358,12 +374,12 @@ def _gone(edit: Edit, key: str) -> UsageError:
 
 
 def _overrides_alone(edit: Edit) -> bool:
-    """Whether a revert is guarded by the digest of the overrides, and not by that of the configuration."""
+    """Return whether the edit changes only the overrides. Its revert is then checked against the digest of the overrides."""
     return edit.changes.keys() == {OVERRIDES}
 
 
 def _dots(clock: Vector) -> Iterator[Dot]:
-    """All that the clock covers, as it is now."""
+    """Yield every dot that the clock covers when the iteration starts."""
     for actor, last in tuple(clock.items()):
         for counter in range(1, last + 1):
             yield Dot(actor, counter)

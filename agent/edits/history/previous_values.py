@@ -1,14 +1,16 @@
-"""What a configuration key was before an edit, worked out from the edits that are still known.
+"""Reconstruction of a key's value before an edit, from the edits that are still known.
 
-Theory of operation. The value before an edit is what its causal past led to: the winner among the siblings that the edits in its context
-leave. Once all members have an edit whose values are gone, it may be forgotten, so parts of that past can be missing here. Two rules say
-when nothing that is missing can have mattered:
+The previous value is the result of the edit's causal past: the winner among the siblings that the edits in its context leave in the
+multi-value register. Compaction may discard an edit once all members have it and its values are superseded, so parts of that past
+can be missing. The missing edits cannot affect the result if either of two conditions holds:
 
-1. What is missing of the past was seen by a known edit of the past that replaced the key's every sibling. So its value was gone by then.
-2. The past holds all that may be forgotten (the *floor*), and no edit outside the past, the edit itself included, touched the key between
-   the floor and the *base* clock. Then what lived at the floor and still mattered to the edit lives at the base too, which names it.
+1. Every missing edit was seen by a known edit in the past that replaced all siblings of the key. Any missing value had been
+   superseded by then.
+2. The past includes everything that may have been discarded (the stable clock), and no edit outside the past, including the edit
+   itself, touched the key between the stable clock and the checkpoint's clock. Any sibling that existed at the stable clock and is
+   relevant to the edit then still exists in the checkpoint, which lists it.
 
-Where neither holds the value is unknown; nothing is guessed.
+If neither condition holds, the value is reported as unknown. It is never guessed.
 """
 
 from bisect import bisect_right
@@ -23,14 +25,17 @@ from store.replica.registers import Sibling, in_force, replaces, sibling
 
 
 class Before(NamedTuple):
-    """What a key was before an edit: `value` is None if it did not exist; without `known` nobody can tell any more."""
+    """A key's value before an edit. `value` is None if the key did not exist. `known` is False if it cannot be reconstructed."""
 
     known: bool
     value: Options | None = None
 
 
 class Base(NamedTuple):
-    """The state that the forgotten edits left: each key's siblings at `clock`. All edits above `floor` are known; others may be gone."""
+    """The state left by compaction: each key's siblings at `clock`.
+
+    All edits above `stable_clock` are known. Edits at or below it may have been discarded.
+    """
 
     clock: Vector
     floor: Vector
@@ -38,19 +43,19 @@ class Base(NamedTuple):
 
 
 class Runs:
-    """Which dots are known, as runs of an actor's counters."""
+    """A set of known dots, stored as ranges of consecutive counters for each actor."""
 
     def __init__(self, dots: Iterable[Dot]) -> None:
         counters: dict[Actor, list[int]] = {}
         for actor, counter in dots:
             counters.setdefault(actor, []).append(counter)
-        self._runs = {actor: _runs(sorted(found)) for actor, found in counters.items()}
+        self._runs = {actor: _runs(sorted(values)) for actor, values in counters.items()}
 
     def missing(self, actor: Actor, up_to: int) -> int:
-        """The greatest counter of the actor, not above `up_to`, that is not known; 0 if none is missing."""
+        """Return the actor's highest counter up to `up_to` that is not in the set, or 0 if none is missing."""
         starts, ends = self._runs.get(actor, ((), ()))
-        at = bisect_right(starts, up_to) - 1
-        return up_to if at < 0 or ends[at] < up_to else starts[at] - 1
+        index = bisect_right(starts, up_to) - 1
+        return up_to if index < 0 or ends[index] < up_to else starts[index] - 1
 
 
 def _runs(counters: Sequence[int]) -> tuple[list[int], list[int]]:
@@ -66,9 +71,9 @@ def _runs(counters: Sequence[int]) -> tuple[list[int], list[int]]:
 
 
 class Past:
-    """The known edits that touch some keys. `edits` must hold all known ones of those keys that took effect, and no others.
+    """The known history of a set of keys. `edits` must be exactly the known edits of those keys that took effect.
 
-    `level_at` tells the cluster's level in the state of a clock: which of several values was in force goes by it.
+    `level_at` returns the cluster's feature level at a clock. The feature level determines which sibling is the winner.
     """
 
     def __init__(
@@ -83,54 +88,57 @@ class Past:
                 self._touching.setdefault(key, []).append(edit)
 
     def touching(self, key: str) -> Sequence[Edit]:
-        """The known edits of the key, oldest first."""
+        """Return the known edits of the key, oldest first."""
         return self._touching.get(key, ())
 
     def before(self, edit: Edit, key: str) -> Before:
-        """What the key was when the edit was made."""
+        """Return the key's value at the time the edit was made."""
         return self.at(edit.context, key)
 
     def at(self, clock: Vector, key: str) -> Before:
-        """What the key was in the state of a clock: an edit's context, or what several contexts have in common."""
+        """Return the key's value at a clock, which must be an edit's context or the common part of several contexts."""
         touching = self.touching(key)
-        seen = [e for e in touching if covers(clock, e.dot)]
-        relevant, covered = _relevant(seen, key)
+        in_past = [e for e in touching if covers(clock, e.dot)]
+        relevant, covered = _relevant(in_past, key)
         if any(self._known.missing(actor, counter) > covered.get(actor, 0) for actor, counter in clock.items()):
-            base = self._base
-            if base is None or not dominates(clock, base.floor):
+            checkpoint = self._base
+            if checkpoint is None or not dominates(clock, checkpoint.floor):
                 return Before(False)
-            if any(_between(base, e) and not covers(clock, e.dot) for e in touching):
-                return Before(False)  # the edit of this context too: what it replaced may have been forgotten since
-            alive = {dot for dot in base.siblings.get(key, ()) if covers(base.floor, dot)}
+            if any(_between(checkpoint, e) and not covers(clock, e.dot) for e in touching):
+                return Before(False)  # this includes the edit itself: the value that it replaced may have been discarded
+            alive = {dot for dot in checkpoint.siblings.get(key, ()) if covers(checkpoint.floor, dot)}
             if not alive <= {e.dot for e in touching}:
                 return Before(False)
-            relevant = [e for e in relevant if e.dot in alive or not covers(base.floor, e.dot)]
+            relevant = [e for e in relevant if e.dot in alive or not covers(checkpoint.floor, e.dot)]
         winner = in_force(key, _fold(relevant, key), self._level_at(clock))
         return Before(True, winner.value if winner else None)
 
     def later(self, edit: Edit, key: str) -> Edit | None:
-        """The newest known edit of the key that the edit had not seen; None if there is none."""
+        """Return the newest known edit of the key that is not in the edit's causal past, or None if there is none."""
         unseen = (e for e in reversed(self.touching(key)) if e.dot != edit.dot and not covers(edit.context, e.dot))
         return next(unseen, None)
 
     def complete_since(self, edit: Edit, clock: Vector) -> bool:
-        """Whether every edit up to `clock` that the edit had not seen is known."""
-        seen = join(edit.context, {edit.actor: edit.counter})
-        return all(self._known.missing(actor, counter) <= seen.get(actor, 0) for actor, counter in clock.items())
+        """Return whether all edits up to `clock` that are outside the edit's causal past are known."""
+        observed = join(edit.context, {edit.actor: edit.counter})
+        return all(self._known.missing(actor, counter) <= observed.get(actor, 0) for actor, counter in clock.items())
 
 
 def rank(edit: Edit) -> tuple[int, bytes, int]:
-    """The order in which edits are listed: the same on every node, and causally later edits come later."""
+    """Return the sort key for listing edits. The order is the same on every node and is consistent with causality."""
     return (edit.lamport, edit.actor, edit.counter)
 
 
 def _between(base: Base, edit: Edit) -> bool:
-    """Whether the edit lies above the floor and is part of the base."""
+    """Return whether the edit is included in the checkpoint but is above the stable clock."""
     return covers(base.clock, edit.dot) and not covers(base.floor, edit.dot)
 
 
 def _relevant(seen: Sequence[Edit], key: str) -> tuple[list[Edit], Vector]:
-    """Those edits, oldest first, whose effect on the key no later one of them undid, and what those that replace all have seen."""
+    """Return the edits whose value for the key was not superseded by a later one, oldest first.
+
+    Also return the joined context of the edits that replace all siblings of the key.
+    """
     relevant: list[Edit] = []
     covered: Vector = {}
     for edit in reversed(seen):
@@ -142,7 +150,7 @@ def _relevant(seen: Sequence[Edit], key: str) -> tuple[list[Edit], Vector]:
 
 
 def _fold(edits: Iterable[Edit], key: str) -> list[Sibling]:
-    """The siblings of the key that these edits leave, by the rules of the fold itself."""
+    """Return the siblings that these edits leave for the key, using the same rules as the register map."""
     siblings: list[Sibling] = []
     for edit in edits:
         siblings = [s for s in siblings if not replaces(edit, key, s.dot)]

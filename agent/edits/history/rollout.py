@@ -1,4 +1,4 @@
-"""How far an edit has come: which member has committed it, and which host has applied it, as this node has heard."""
+"""The rollout status of an edit: which members have committed it and which hosts have applied it, as far as this node knows."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -18,19 +18,20 @@ from store.replica.clocks import Dot, covers
 
 UNKNOWN, WAITING, COMMITTED, APPLIED, FAILED, NOT_APPLICABLE = "unknown", "waiting", "committed", "applied", "failed", "not-applicable"
 STATES = (FAILED, UNKNOWN, WAITING, COMMITTED, APPLIED, NOT_APPLICABLE)
-"""Where a member stands with an edit: what needs somebody's eye first."""
+"""The rollout states of a member, starting with those that most need attention."""
 
 
 def rollout(engine: Engine, picture: Picture, dot: Dot) -> dict[str, Any]:
-    """How far an edit has come.
+    """Return the rollout status of an edit as JSON.
 
-    `done` says that every member has it: applied where it concerns hosts (the configuration and the overrides do), else committed.
+    For an edit that affects hosts (the configuration or the overrides), `done` means that every member has applied it. For any
+    other edit, `done` means that every member has committed it.
     """
     signed = engine.replica.signed(dot)
-    hosts = signed is None or any(in_document(key) for key in signed.edit.changes)  # collected: what it was is not asked, only where it is
-    reporters = picture.reporters()
-    nodes = [_standing(engine, picture, member.name, dot, reporters, hosts=hosts) for member in engine.replica.registry.active]
-    ended = {APPLIED, NOT_APPLICABLE} if hosts else {COMMITTED}
+    hosts = signed is None or any(in_document(key) for key in signed.edit.changes)  # assume that a compacted edit affects hosts
+    freshness = picture.reporters()
+    nodes = [_standing(engine, picture, member.name, dot, freshness, hosts=hosts) for member in engine.replica.registry.active]
+    final_states = {APPLIED, NOT_APPLICABLE} if hosts else {COMMITTED}
     return {
         "edit": str(dot),
         "author": engine.replica.signed_by(signed.edit) if signed else None,
@@ -39,32 +40,35 @@ def rollout(engine: Engine, picture: Picture, dot: Dot) -> dict[str, Any]:
         "reason": signed.edit.reason if signed else None,
         "keys": sorted(signed.edit.changes) if signed else None,
         "hosts": hosts,
-        "done": all(node["state"] in ended for node in nodes),
+        "done": all(node["state"] in final_states for node in nodes),
         "counts": {state: sum(node["state"] == state for node in nodes) for state in STATES},
         "nodes": nodes,
     }
 
 
 async def newest(history: History) -> Dot:
-    """The newest edit of the configuration or the overrides. UsageError `not-found` if nobody ever wrote."""
-    found = await history.newest(in_document)
-    if found is None:
+    """Return the newest edit of the configuration or the overrides. Raises UsageError `not-found` if there is none."""
+    dot = await history.newest(in_document)
+    if dot is None:
         raise UsageError("nobody has written a configuration yet", code="not-found", hint="name an edit of `pathmesh config history`")
-    return found
+    return dot
 
 
 def _standing(engine: Engine, picture: Picture, name: str, dot: Dot, reporters: Mapping[str, Reporter], *, hosts: bool) -> dict[str, Any]:
-    """One member. What it was known to have it has for good; what it does now is known only while it is heard."""
-    own = name == engine.identity.name
-    clock = engine.replica.fold.clock if own else engine.clock_of(name)
-    heard = reporters.get(name) is Reporter.FRESH
+    """Return the rollout status of one member.
+
+    Once a member is known to have an edit, that remains true. Its current activity is known only while it is reachable.
+    """
+    is_local = name == engine.identity.name
+    clock = engine.replica.fold.clock if is_local else engine.clock_of(name)
+    reachable = reporters.get(name) is Reporter.FRESH
     cell = picture.cell(name, MULTIPATH_APPLY, "config")
     apply = cell.read(ApplyDetail) if cell is not None else None
     committed = clock is not None and covers(clock, dot)
     state, code, message = UNKNOWN, "", ""
     if committed or _applied(apply, dot, ""):
-        state, code, message = _of_committed(apply, dot, picture.config.apply_digest, heard=heard) if hosts else (COMMITTED, "", "")
-    elif clock is not None and heard:
+        state, code, message = _of_committed(apply, dot, picture.config.apply_digest, heard=reachable) if hosts else (COMMITTED, "", "")
+    elif clock is not None and reachable:
         state, message = WAITING, "lacks the edit"
     else:
         message = _unheard(reporters.get(name), picture.age_seconds(name))
@@ -79,14 +83,14 @@ def _standing(engine: Engine, picture: Picture, name: str, dot: Dot, reporters: 
 
 
 def _unheard(reporter: Reporter | None, age: float | None) -> str:
-    """Why it is not known where a member stands."""
+    """Explain why a member's rollout state is unknown."""
     if reporter is Reporter.FRESH:
         return "heard, but it has not told yet which edits it has"
     return "not heard since this agent's start" if age is None else f"not heard for {lasting(age)}"
 
 
 def _of_committed(apply: ApplyDetail | None, dot: Dot, digest: str, *, heard: bool) -> tuple[str, str, str]:
-    """The state of a member that has the edit, with the first fault of a failed apply."""
+    """Return the state of a member that has committed the edit, with the code and message of the first error if its apply failed."""
     if apply is None:
         return COMMITTED, "", ""
     if apply.state == ApplyState.NOT_APPLICABLE:
@@ -94,15 +98,16 @@ def _of_committed(apply: ApplyDetail | None, dot: Dot, digest: str, *, heard: bo
     if _applied(apply, dot, digest):
         return APPLIED, "", ""
     if heard and apply.state == ApplyState.FAILED and apply.desired == digest:
-        fault = next(iter(apply.errors), ToldFault())
-        return FAILED, fault.code or "failed", fault.message
+        error = next(iter(apply.errors), ToldFault())
+        return FAILED, error.code or "failed", error.message
     return COMMITTED, "", ""
 
 
 def _applied(apply: ApplyDetail | None, dot: Dot, digest: str) -> bool:
-    """Whether the outcome of the node's apply shows that the edit is in effect there.
+    """Return whether the node's apply result shows that the edit is in effect there.
 
-    By the clock it applied up to; where it tells none (too many actors), by having what this node wants, if told.
+    This uses the clock that the node has applied. A node omits that clock if it has too many actors. In that case its applied
+    digest is compared with `digest`, if one is given.
     """
     if apply is None:
         return False
