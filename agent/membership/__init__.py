@@ -1,1 +1,1 @@
-"""Who belongs to the cluster, and how they come and go."""
+"""Cluster membership: joining, leaving and removal of nodes, key rotation, address changes and feature levels."""

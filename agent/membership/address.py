@@ -1,4 +1,4 @@
-"""Keeps this node's registration at the address where it is reached; `gossip.peers.address_changes` has how peers follow."""
+"""Updates of this node's registered address. See `gossip.peers.address_changes` for how peers follow the change."""
 
 import asyncio
 
@@ -18,7 +18,7 @@ log = structlog.get_logger("address")
 
 
 class OwnAddress:
-    """Where this node is set to be reached."""
+    """Keeps this node's member record in line with its configured endpoint."""
 
     def __init__(self, runner: Runner, writer: Writer, endpoint: str) -> None:
         self._runner = runner
@@ -28,12 +28,12 @@ class OwnAddress:
         self._registered = asyncio.Event()
 
     def news(self, change: Publish) -> None:
-        """Take note of an own registration that changed."""
+        """Wake the loop if this node's member record changed."""
         if MEMBER_PREFIX + self._name in change.keys:
             self._registered.set()
 
     async def run(self) -> None:
-        """Write the address into the registration once a peer has reached this node there, or there is no peer. Until cancelled."""
+        """Register the configured endpoint once a peer has reached this node there, or if there are no peers. Runs until cancelled."""
         engine = self._runner.engine
         self._runner.dispatch(Located(self._name, self._endpoint))
         while True:
@@ -45,9 +45,9 @@ class OwnAddress:
                 value = member_value(msgspec.structs.replace(me, endpoint=self._endpoint))
                 try:
                     await self._writer.record({MEMBER_PREFIX + me.name: value}, reason=f"moved to {self._endpoint}", over_conflict=True)
-                except PathmeshError as fault:
-                    log.warning("the new address is not registered", why=fault.message)
-                self._runner.dispatch(Located(self._name, self._endpoint))  # for another edit a peer has to say so again
+                except PathmeshError as error:
+                    log.warning("the new address is not registered", why=error.message)
+                self._runner.dispatch(Located(self._name, self._endpoint))  # a further edit needs a new confirmation from a peer
                 await asyncio.sleep(AGAIN_SECONDS)
             else:
                 await asyncio.sleep(LOOK_SECONDS)

@@ -1,4 +1,4 @@
-"""The cluster's feature level as operators see and raise it."""
+"""Reporting and raising the cluster's feature level."""
 
 from typing import Any
 
@@ -13,7 +13,7 @@ from store.replica.clocks import Dot
 
 
 class Levels:
-    """What members speak, and what is persisted."""
+    """The cluster's stored feature level and the levels that its members support."""
 
     def __init__(self, engine: Engine, writer: Writer, picture: Picture) -> None:
         self._engine = engine
@@ -21,35 +21,38 @@ class Levels:
         self._picture = picture
 
     def present(self) -> int:
-        """The persisted level."""
+        """Return the cluster's stored feature level."""
         return self._engine.replica.fold.level
 
     def spoken(self) -> dict[str, int | None]:
-        """The highest level that each active member reports; None for one that has not reported any."""
-        found: dict[str, int | None] = {}
+        """Return the highest level that each active member supports, or None for a member that has not reported one."""
+        levels: dict[str, int | None] = {}
         for member in self._engine.replica.registry.active:
-            own = member.name == self._engine.identity.name
-            found[member.name] = feature_level.LEVEL if own else self._picture.node_facts(member.name).level or None
-        return found
+            is_local = member.name == self._engine.identity.name
+            levels[member.name] = feature_level.LEVEL if is_local else self._picture.node_facts(member.name).level or None
+        return levels
 
     def describe(self) -> dict[str, Any]:
-        """The answer to what the level is."""
-        spoken = self.spoken()
-        known = [highest for highest in spoken.values() if highest is not None]
+        """Return the current level, the highest level that all members support and each member's level, as JSON."""
+        supported = self.spoken()
+        reported = [highest for highest in supported.values() if highest is not None]
         return {
             "level": self.present(),
-            "highest": min(known) if len(known) == len(spoken) and known else self.present(),
-            "members": [{"name": name, "level": highest} for name, highest in sorted(spoken.items())],
+            "highest": min(reported) if len(reported) == len(supported) and reported else self.present(),
+            "members": [{"name": name, "level": highest} for name, highest in sorted(supported.items())],
         }
 
     async def raise_to(self, wanted: int, *, reason: str = "", dry_run: bool = False) -> tuple[Dot | None, LevelChanges]:
-        """Persist a higher level: from then on older versions can take no full part. No edit in a dry run. Says what it changes."""
+        """Raise the feature level. Older versions of Pathmesh can no longer take full part after that.
+
+        Returns the edit (None in a dry run) and the effects of the new level.
+        """
         require_admin(self._engine, "raise the level")
-        present = self.present()
-        if wanted <= present:
+        current = self.present()
+        if wanted <= current:
             raise UsageError(
-                f"the cluster is at level {present} already: a level is never taken back",
-                code="exists" if wanted == present else "bad-level",
+                f"the cluster is at level {current} already: a level is never taken back",
+                code="exists" if wanted == current else "bad-level",
             )
         missing = feature_level.not_speaking(wanted, self.spoken())
         if missing:

@@ -1,4 +1,4 @@
-"""What a higher feature level changes in the cluster as it is: said before it is raised, for it is never taken back."""
+"""A preview of the effects of raising the feature level. It is shown beforehand because the level can never be lowered."""
 
 from dataclasses import dataclass, replace
 from typing import Any
@@ -19,7 +19,7 @@ from store.replica.registers import Fold
 
 @dataclass(frozen=True)
 class LevelChanges:
-    """The LUNs whose settings change, the sections in conflict of which another value is in force then, and what else there is to know."""
+    """The LUNs whose settings change, the conflicting sections whose winner changes, and further warnings."""
 
     luns: tuple[Effect, ...]
     more_luns: int
@@ -27,7 +27,7 @@ class LevelChanges:
     remarks: tuple[Problem, ...]
 
     def json(self) -> dict[str, Any]:
-        """As it stands in answers."""
+        """Return the JSON form used in API responses."""
         return {
             "luns": [lun.json() for lun in self.luns],
             "more_luns": self.more_luns,
@@ -36,21 +36,21 @@ class LevelChanges:
         }
 
 
-def level_changes(wanted: int, fold: Fold, picture: Picture, hosts: Hosts) -> LevelChanges:
-    """What changes once the cluster is at the wanted level, with the configuration as it is."""
+def level_changes(wanted: int, registers: Fold, picture: Picture, hosts: Hosts) -> LevelChanges:
+    """Return the effects of raising the cluster to level `target` with the current configuration."""
     before = picture.config.model
     after = replace(before, level=wanted)
     luns, more = named(effects(before, after, hosts))
-    known = {*remarks_on_defaults(before, hosts)}
-    remarks = [problem for problem in remarks_on_defaults(after, hosts) if problem not in known]
-    left = place(after, after.defaults).luns.keys() - place(before, before.defaults).luns.keys()
-    return LevelChanges(luns, more, fold.moved_by(wanted), (*remarks, *_others(left), *level_remarks(before, after, hosts)))
+    existing = {*remarks_on_defaults(before, hosts)}
+    remarks = [problem for problem in remarks_on_defaults(after, hosts) if problem not in existing]
+    moved = place(after, after.defaults).luns.keys() - place(before, before.defaults).luns.keys()
+    return LevelChanges(luns, more, registers.moved_by(wanted), (*remarks, *_others(moved), *level_remarks(before, after, hosts)))
 
 
-def _others(gone: set[str]) -> list[Problem]:
-    """What maps of nobody's LUNs have no more: until then `defaults` hold for them too, where nothing goes before."""
-    if not gone:
+def _others(options: set[str]) -> list[Problem]:
+    """Report the `defaults` options that will stop applying to unmanaged maps. Until then they apply unless overridden."""
+    if not options:
         return []
-    names = listed([name.replace("_", "-") for name in sorted(gone)], 10)
+    names = listed([name.replace("_", "-") for name in sorted(options)], 10)
     message = f"{names}: maps of LUNs that are not configured go by `defaults` no longer, where they did"
     return [Problem("defaults-for-luns", DEFAULTS, message, severity=Severity.INFO)]

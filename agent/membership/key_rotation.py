@@ -1,4 +1,11 @@
-"""New keys for a member: planned, after a leak, or together with the role admin when the last one is lost."""
+"""Key rotation for this node. There are three cases:
+
+- A planned rotation, in which the old keys sign the new keys.
+- A rotation after a leak, in which another admin must sign the new keys.
+- A promotion after the last admin is lost, in which a majority's votes accompany a planned rotation and grant the admin role.
+
+`agent.statedir.key_change` stores the progress, so that a rotation resumes after a crash.
+"""
 
 import asyncio
 import contextlib
@@ -38,13 +45,16 @@ from store.replica.clocks import Actor, covers
 LOOK_SECONDS = 0.5
 CALL_SECONDS = 3.0
 CALLS = 16
-"""Members that are shown the way at a time; they tell the others."""
+"""How many disconnected members are sent the new keys per attempt. They pass the edit on to the others."""
 
 log = structlog.get_logger("keys")
 
 
 class Rekeying:
-    """This node's keys. Once new ones are decided `renewed` is set: the agent then starts again within its process, and uses them."""
+    """Rotates this node's keys.
+
+    Once the new keys are decided, `restart_needed` is set. The agent then restarts within its process and uses them.
+    """
 
     def __init__(self, engine: Engine, writer: Writer, endings: Endings, birth: Birth, keys: NodeKeys, node: NodeSettings) -> None:
         self.renewed = asyncio.Event()
@@ -54,14 +64,14 @@ class Rekeying:
         self._birth = birth
         self._keys = keys
         self._node = node
-        found = read_change(node.keys_dir)
-        self._change = found if found is not None and birth.actor in (found.actor, found.former) else None
+        change = read_change(node.keys_dir)
+        self._change = change if change is not None and birth.actor in (change.actor, change.former) else None
         self._moved = asyncio.Event()
         self._one_at_a_time = asyncio.Lock()
 
     @property
     def unsigned(self) -> bool:
-        """Whether this node has given up leaked keys, and does not know that an admin has signed the new ones."""
+        """Whether this node has abandoned leaked keys and has not yet seen an admin's signature on the new keys."""
         return self._change is not None and self._change.leaked and not self._engine.replica.knows(self._change.actor)
 
     def refusal(self) -> PathmeshError | None:
@@ -87,7 +97,7 @@ class Rekeying:
         return next((name for name in admins(self._engine) if name != self._birth.name), "another admin node")
 
     def describe(self) -> dict[str, Any]:
-        """The public keys, and how far their last change is."""
+        """Return the public keys and the progress of the last rotation as JSON."""
         change, keys = self._change, self._keys
         state, lacking, request = "settled", [], None
         if change is not None and self.unsigned:
@@ -107,7 +117,7 @@ class Rekeying:
         }
 
     async def run(self) -> None:
-        """Bring a change to its end, also one that a crash has cut off. Until cancelled."""
+        """Drive a rotation to completion, including one that a crash interrupted. Runs until cancelled."""
         while True:
             self._moved.clear()
             if self._change is None or self._change.old_mesh is None or self.renewed.is_set():
@@ -116,34 +126,36 @@ class Rekeying:
             await asyncio.sleep(LOOK_SECONDS)
             try:
                 await self._go_on()
-            except PathmeshError as fault:
-                log.warning("the change of keys waits", why=fault.message)
+            except PathmeshError as error:
+                log.warning("the change of keys waits", why=error.message)
                 await asyncio.sleep(CALL_SECONDS)
 
     async def _go_on(self) -> None:
+        """Perform the next step of the rotation in progress."""
         change, replica, identity = self._change, self._engine.replica, self._engine.identity
         if change is None or change.old_mesh is None or self.renewed.is_set():
             return
         if not replica.knows(change.actor):
-            # A backup that was made during the change has the new keys, but lacks the edit that registered them.
+            # A backup made during the rotation has the new keys, but not the edit that registered them.
             if not change.decided and (new := self._engine.replacement) is not None and new.actor == change.actor:
                 self._decide(change)
         elif not change.decided:
             self._decide(change)
         elif not (lacking := self._lacking(change)):
             self._note(msgspec.structs.replace(change, old_mesh=None))
-        elif away := [member for member in lacking if not self._engine.connected(member.name)]:
+        elif disconnected := [member for member in lacking if not self._engine.connected(member.name)]:
             hello = Hello(replica.cluster_id, change.name, change.former, codec.VERSION_MIN, codec.VERSION_MAX, identity.boot_nonce)
-            way = Delta(edits=(replica.raw(replica.authors[change.actor][0].by) or b"",))
+            delta = Delta(edits=(replica.raw(replica.authors[change.actor][0].by) or b"",))
             old = dataclasses.replace(self._keys, mesh_public=change.old_mesh[0], mesh_secret=change.old_mesh[1])
             located = self._engine.mesh.elsewhere  # The addresses that `member find` has named.
             chosen = [
                 msgspec.structs.replace(member, endpoint=located.get(member.curve_key, member.endpoint))
-                for member in random.sample(away, min(len(away), CALLS))
+                for member in random.sample(disconnected, min(len(disconnected), CALLS))
             ]
-            await deliver(old, chosen, [codec.encode(message, identity.session) for message in (hello, way)], CALL_SECONDS)
+            await deliver(old, chosen, [codec.encode(message, identity.session) for message in (hello, delta)], CALL_SECONDS)
 
     def _lacking(self, change: KeyChange) -> list[Member]:
+        """Return the active members that are not known to have the edit that registers the new keys."""
         engine = self._engine
         dots = [author.by for author in engine.replica.authors.get(change.actor, ())]
         return [m for m in engine.replica.registry.active if not any(covers(engine.clock_of(m.name) or {}, dot) for dot in dots)]
@@ -161,7 +173,7 @@ class Rekeying:
     # -- planned ------------------------------------------------------------------------------------------------------
 
     async def rotate(self, *, votes: Sequence[bytes] = (), reason: str = "", dry_run: bool = False) -> None:
-        """Go on with new keys, signed by the old ones; with `votes`, as an admin."""
+        """Switch to new keys that are signed by the old keys. With `votes`, the node also becomes an admin."""
         async with self._one_at_a_time:
             me, change = self._me(), self._change
             if change is not None and change.decided and change.old_mesh is not None and not votes and (lacking := self._lacking(change)):
@@ -181,8 +193,8 @@ class Rekeying:
                 self._decide(change)
 
     def _me(self) -> Member:
-        if (fault := self.refusal()) is not None:
-            raise fault
+        if (error := self.refusal()) is not None:
+            raise error
         me = self._engine.member
         if me is None or not me.active or self.renewed.is_set():
             raise PathmeshError("this node takes no part in the cluster now", code="forbidden", hint="`pathmesh doctor` says why")
@@ -190,23 +202,26 @@ class Rekeying:
         return me
 
     def _require_level(self) -> None:
-        if (present := self._engine.replica.fold.level) < feature_level.TRUST:
+        if (current := self._engine.replica.fold.level) < feature_level.TRUST:
             hint = "see `pathmesh cluster anew --help`"
-            if found := admins(self._engine):
-                hint = f"Run `pathmesh cluster level --raise {feature_level.TRUST}` on {found[0]}."
+            if names := admins(self._engine):
+                hint = f"Run `pathmesh cluster level --raise {feature_level.TRUST}` on {names[0]}."
             raise UsageError(
-                f"the cluster is at feature level {present}: this needs {feature_level.TRUST}", code="level-too-low", hint=hint
+                f"the cluster is at feature level {current}: this needs {feature_level.TRUST}", code="level-too-low", hint=hint
             )
 
     def _heard(self, name: str) -> bool:
         return name == self._birth.name or self._engine.liveness.opinion(name) is Opinion.ONLINE
 
     def _require_most(self) -> None:
-        """Of two sides only one may change keys: if all on both did, they would never find each other again."""
+        """Require a majority of reachable members, and that a restored node has caught up.
+
+        Only one side of a partition may rotate keys. If all nodes on both sides did, the sides could never reconnect.
+        """
         names = [member.name for member in self._engine.replica.registry.active]
-        away = [name for name in names if not self._heard(name)]
-        if 2 * len(away) + (names[0] in away) > len(names):
-            message = f"{listed(away, 5)} cannot be heard: keys change only where most members are, or half of them with {names[0]}"
+        unreachable = [name for name in names if not self._heard(name)]
+        if 2 * len(unreachable) + (names[0] in unreachable) > len(names):
+            message = f"{listed(unreachable, 5)} cannot be heard: keys change only where most members are, or half of them with {names[0]}"
             raise UsageError(message, code="too-few-heard", hint="bring them back, or retire those that are gone for good")
         if self._engine.continuity is Continuity.RESTORED and not self._engine.caught_up:
             message = "this node was restored and has not caught up: edits of its own that it has lost would fall"
@@ -215,7 +230,7 @@ class Rekeying:
     # -- after a leak -------------------------------------------------------------------------------------------------
 
     async def give_up(self, *, dry_run: bool = False) -> None:
-        """Use the old keys no more. The new ones count once another admin has signed them."""
+        """Stop using the leaked keys. The new keys become valid once another admin has signed them."""
         async with self._one_at_a_time:
             self._require_level()
             if not set(admins(self._engine)) - {self._birth.name}:
@@ -228,7 +243,7 @@ class Rekeying:
                 self.renewed.set()
 
     async def accept(self, text: str, *, reason: str = "", dry_run: bool = False) -> dict[str, Any]:
-        """Sign another member's new keys, and evict its old ones. Says what falls."""
+        """Sign another member's new keys and evict its old keys. The result lists the edits that this revokes."""
         require_admin(self._engine, "sign another member's new keys")
         self._require_level()
         name, curve_key, signing_key = _request(read_slips(REQUEST, self._birth.cluster_id, text)[-1])
@@ -239,25 +254,25 @@ class Rekeying:
         if replica.knows(actor) or curve_key in replica.registry.by_key:
             raise UsageError(f"these keys of {name} are registered already", code="exists")
         new = Member(name, actor, curve_key, signing_key, old.endpoint, old.role, MemberState.JOINED)
-        told = self._endings.foresee(old)
+        preview = self._endings.foresee(old)
         edit = {MEMBER_PREFIX + name: replacement_value(new, old.actor)}
         await self._writer.record(edit, reason=reason or f"new keys of {name} after a leak", dry_run=dry_run, over_conflict=True)
-        return {"node": name, "role": new.role.value, "signing_key": signing_key.hex(), "dry_run": dry_run, **told}
+        return {"node": name, "role": new.role.value, "signing_key": signing_key.hex(), "dry_run": dry_run, **preview}
 
     # -- a lost admin -------------------------------------------------------------------------------------------------
 
     def vote(self, name: str) -> str:
-        """This node's vote for making a member an admin."""
+        """Return this node's encoded vote for promoting a member to admin."""
         members, candidate = self._electors(), self._engine.replica.registry.by_name.get(name)
         if candidate is None or not candidate.active:
             raise UsageError(f"no member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
         return slip(VOTE, self._birth.cluster_id, self._birth.actor + self._keys.sign(ballot(candidate.actor, members)))
 
     async def promote(self, text: str, *, reason: str = "", dry_run: bool = False) -> list[str]:
-        """Go on as an admin, by the votes in a text; returns who is for it."""
+        """Promote this node to admin using the votes in `text`. Returns the names of the members in favour."""
         members = self._electors()
-        me, cast = self._birth.actor, sorted(set(read_slips(VOTE, self._birth.cluster_id, text)))
-        votes = [vote for vote in cast if len(voters(me, [vote], members, verify)) > 1]
+        me, submitted = self._birth.actor, sorted(set(read_slips(VOTE, self._birth.cluster_id, text)))
+        votes = [vote for vote in submitted if len(voters(me, [vote], members, verify)) > 1]
         names = sorted(voters(me, votes, members, verify))
         if len(names) < majority(members):
             raise UsageError(
@@ -269,12 +284,14 @@ class Rekeying:
         return names
 
     def _electors(self) -> dict[Actor, Member]:
-        """The members whose votes count; UsageError where there is nothing to vote on."""
+        """Return the members whose votes count. Raises UsageError if a promotion is not allowed now."""
         self._me()
         engine = self._engine
-        heard = [n for n in admins(engine) if n == self._birth.name or engine.liveness.opinion(n) is not Opinion.OFFLINE]
-        if heard:
-            raise UsageError(f"the admin {listed(heard, 5)} is not offline: a new one is made only when none is heard", code="admin-heard")
+        reachable_admins = [n for n in admins(engine) if n == self._birth.name or engine.liveness.opinion(n) is not Opinion.OFFLINE]
+        if reachable_admins:
+            raise UsageError(
+                f"the admin {listed(reachable_admins, 5)} is not offline: a new one is made only when none is heard", code="admin-heard"
+            )
         members = engine.replica.authors_copy().members_at(engine.replica.fold.clock)
         if majority(members) > len(members):
             message = "with fewer than three members nobody is made an admin: a cut cable would make one of every observer"

@@ -1,4 +1,4 @@
-"""The way out of the cluster: this node says that it leaves, makes sure that somebody has heard it, and takes no part any more."""
+"""Leaving the cluster. The node records that it has left, waits until another member has that edit, and then disconnects."""
 
 import asyncio
 import time
@@ -20,17 +20,17 @@ from store.replica.auth.members import MEMBER_PREFIX, MemberState, Role, member_
 from store.replica.clocks import Dot, covers
 
 META = "departed"
-"""The fact in the database that others know of this node's leaving, so that it need not tell anybody after a restart."""
+"""The `meta` key that records that another member knows this node has left, so that it need not reconnect after a restart."""
 LOOK_SECONDS = 0.1
 
 log = structlog.get_logger("departure")
 
 
 class Departure:
-    """Watches for this node's own leaving, whoever asked for it."""
+    """Completes this node's departure from the cluster, regardless of who requested it."""
 
     def __init__(self, engine: Engine, runner: Runner, writer: Writer, host: Host, database: Database, *, done: bool) -> None:
-        """`done`: others knew of it before this start."""
+        """`done` means that another member knew of the departure before this start."""
         self._engine = engine
         self._runner = runner
         self._writer = writer
@@ -52,26 +52,26 @@ class Departure:
         return member is not None and member.state is MemberState.LEFT
 
     def news(self, change: Publish) -> None:
-        """Take note of an own registration that changed."""
+        """Start the departure if this node's member record now shows that it has left."""
         if MEMBER_PREFIX + self._engine.identity.name in change.keys and self.left:
             self._begun.set()
 
     async def run(self) -> None:
-        """Once this node has left and another one knows, end all connections. Until cancelled."""
+        """Close all connections once this node has left and another member knows it. Runs until then or until cancelled."""
         await self._begun.wait()
         while not self._told.is_set():
             if self.known_by() or not self._others():
                 try:
                     await self._database.put_meta({META: b"1"})
-                except PathmeshError as fault:  # it tells them again after a restart: no harm
-                    log.warning("departure not noted", why=fault.message)
+                except PathmeshError as error:  # harmless: the node announces its departure again after a restart
+                    log.warning("departure not noted", why=error.message)
                 self._runner.withdraw()
                 self._told.set()
             else:
                 await asyncio.sleep(LOOK_SECONDS)
 
     def known_by(self) -> list[str]:
-        """The members that have the edit with which this node left."""
+        """Return the members that have the edit with which this node left."""
         winner = self._engine.replica.fold.winner(MEMBER_PREFIX + self._engine.identity.name)
         return [name for name in self._others() if winner is not None and self._has(name, winner.dot)]
 
@@ -83,9 +83,10 @@ class Departure:
         return [member.name for member in self._engine.replica.registry.active if member.name != self._engine.identity.name]
 
     async def leave(self, *, purge: bool, wait_seconds: float, reason: str, dry_run: bool = False) -> dict[str, Any]:
-        """Leave, and wait until another member knows. With `purge` what apply wrote goes from this host first.
+        """Leave the cluster and wait until another member knows. With `purge`, first remove what apply wrote to this host.
 
-        UnavailableError `leave-unheard` if nobody has heard of it in time: it has left even so, and goes on telling. To be asked again.
+        Raises UnavailableError `leave-unheard` if no member has the edit in time. The node has still left and keeps trying to send
+        the edit. The call can be repeated.
         """
         async with self._one_at_a_time:
             member, name = self._engine.member, self._engine.identity.name
@@ -97,7 +98,7 @@ class Departure:
                 )
             warnings, reason = self._warnings(), reason or f"{name} left"
             change = {MEMBER_PREFIX + name: member_value(msgspec.structs.replace(member, state=MemberState.LEFT))}
-            if not self.left:  # what is refused then must not have cost this host anything
+            if not self.left:  # check with a dry run first, so that a rejected edit does not leave the host purged
                 await self._writer.record(change, reason=reason, dry_run=True)
             if dry_run:
                 return {"left": name, "known_by": [], "purged": None, "warnings": warnings, "dry_run": True}
@@ -113,19 +114,19 @@ class Departure:
             return {"left": name, "known_by": self.known_by(), "purged": outcome, "warnings": warnings, "dry_run": False}
 
     async def _until_told(self, seconds: float) -> None:
-        begun = time.monotonic()
+        started = time.monotonic()
         try:
             async with asyncio.timeout(seconds):
                 await self._told.wait()
         except TimeoutError:
             raise UnavailableError(
-                f"this node has left, but no other member has heard of it within {time.monotonic() - begun:.0f} s",
+                f"this node has left, but no other member has heard of it within {time.monotonic() - started:.0f} s",
                 code=LEAVE_UNHEARD,
                 hint=advice(LEAVE_UNHEARD, NODE=self._engine.identity.name),
             ) from None
 
     def _warnings(self) -> list[str]:
-        """What the others will lack without this node."""
+        """Return warnings about the consequences for the remaining cluster."""
         registry, name = self._engine.replica.registry, self._engine.identity.name
         if not self._others():
             return ["this is the only member: the cluster ends with it"]

@@ -1,4 +1,4 @@
-"""Members as users manage them: tokens, the join socket's answers, maintenance."""
+"""Member administration: the member list, join tokens, join requests and maintenance mode."""
 
 import asyncio
 import time
@@ -23,12 +23,12 @@ from store.replica.clocks import Dot
 
 
 def _identity(node: Member | JoinRequest) -> set[bytes | str]:
-    """What no two nodes share."""
+    """Return the actor and the public keys, each of which must be unique to one node."""
     return {node.actor, node.curve_key, node.signing_key}
 
 
 class Members:
-    """The registry's administration on this node."""
+    """The member administration operations of this node."""
 
     def __init__(self, engine: Engine, writer: Writer, picture: Picture, tokens: TokenBook, birth: Birth) -> None:
         self._engine = engine
@@ -41,7 +41,7 @@ class Members:
         self.join_key = ""
 
     def describe(self) -> list[dict[str, Any]]:
-        """All members, with what this node thinks of each."""
+        """Return all members as JSON, including this node's view of each member's liveness."""
         now, maintenance = boottime_ms(), self._picture.maintenance()
         return [
             {
@@ -60,7 +60,7 @@ class Members:
         ]
 
     def standing(self, name: str, now_ms: int) -> str:
-        """`online`, `suspect`, `offline`, `left` or `retired`."""
+        """Return a member's status: `online`, `suspect`, `offline`, `left` or `retired`."""
         member = self._engine.replica.registry.by_name.get(name)
         if member is None or member.state is MemberState.LEFT:
             return "left"
@@ -69,7 +69,7 @@ class Members:
         return "online" if name == self._engine.identity.name else self._engine.liveness.opinion(name).value
 
     async def create_token(self, role: str, uses: int, ttl_seconds: int) -> dict[str, Any]:
-        """A new join token; its secret is in the answer and nowhere else."""
+        """Create a join token. Its secret appears only in the result."""
         require_admin(self._engine, "make join tokens")
         if role not in {r.value for r in Role}:
             raise UsageError(f"there is no role {role!r}: there are {', '.join(Role)}", code="bad-role")
@@ -85,7 +85,7 @@ class Members:
         return {"token": token.text(), "id": token.id, "expires": iso(token.expires)}
 
     async def list_tokens(self) -> list[dict[str, Any]]:
-        """The tokens that this node made and still knows."""
+        """Return the tokens that this node created and still has records of."""
         now = time.time()
         return [
             {"id": r.id, "role": r.role.value, "uses_left": r.uses_left, "expires": iso(r.expires), "state": r.state(now).value}
@@ -93,19 +93,19 @@ class Members:
         ]
 
     async def revoke_token(self, token_id: str) -> None:
-        """End a token before its time."""
+        """Revoke a token before it expires."""
         await self._tokens.revoke(token_id, time.time())
 
     async def revoke_tokens(self) -> None:
-        """End all that are live."""
+        """Revoke all live tokens."""
         for token in await self.list_tokens():
             if token["state"] == "live":
                 await self.revoke_token(token["id"])
 
     async def sponsor(self, request: JoinRequest) -> JoinReply:
-        """Answer one joiner: redeem its token and write its registration. The join socket answers what is raised.
+        """Handle a join request: redeem the token and register the node. The join socket turns exceptions into replies.
 
-        A joiner that comes again because the first answer was lost (same actor and keys) gets the same answer, while it is a member.
+        A node that retries with the same actor and keys because the first reply was lost gets the same reply, as long as it is a member.
         """
         if request.version_max < VERSION_MIN or request.version_min > VERSION_MAX:
             raise UsageError(
@@ -126,7 +126,7 @@ class Members:
             return await self._sponsor(request)
 
     async def _sponsor(self, request: JoinRequest) -> JoinReply:
-        """One joiner at a time: between the look at the name and the edit that takes it, nobody else may."""
+        """Admit the joining node. The caller holds the lock, so that no other join can claim the name between check and edit."""
         await self._tokens.check(request.token_id, request.secret, request.actor, time.time())
         registry = self._engine.replica.registry
         self._refuse_ended(request)
@@ -163,12 +163,12 @@ class Members:
         )
 
     def _refuse_ended(self, request: JoinRequest) -> None:
-        """An ending is final for an actor and its keys, also when another node has its name by now."""
-        replica, asking = self._engine.replica, _identity(request)
-        ended = {*replica.endings, *(m.actor for m in replica.registry.by_name.values() if not m.active)}
-        for actor in ended:
+        """Reject the actor and keys of a removed member. Removal is final, even if another node now has the same name."""
+        replica, identifiers = self._engine.replica, _identity(request)
+        removed = {*replica.endings, *(m.actor for m in replica.registry.by_name.values() if not m.active)}
+        for actor in removed:
             for author in replica.authors.get(actor, ()):
-                if asking & {actor, author.curve_key, author.signing_key}:
+                if identifiers & {actor, author.curve_key, author.signing_key}:
                     raise UsageError(
                         f"these keys are those of {author.name!r}, which is no member any more",
                         code=JoinCode.RETIRED,
@@ -176,25 +176,25 @@ class Members:
                     )
 
     def _refuse_taken_name(self, name: str) -> None:
-        """Names are host names, so upper and lower case are the same (RFC 4343)."""
-        alike = [m.name for m in self._engine.replica.registry.active if m.name.lower() == name.lower()]
-        if not alike:
+        """Reject a name that is in use. Node names are host names, so they are compared case-insensitively (RFC 4343)."""
+        matches = [m.name for m in self._engine.replica.registry.active if m.name.lower() == name.lower()]
+        if not matches:
             return
-        held = name if name in alike else alike[0]
-        standing = self.standing(held, boottime_ms())
-        hints = ["choose another name with --name"] if standing == "online" else []
-        if held != self._birth.name:
+        owner = name if name in matches else matches[0]
+        status = self.standing(owner, boottime_ms())
+        hints = ["choose another name with --name"] if status == "online" else []
+        if owner != self._birth.name:
             hints.append(
-                f"if this host is {held}, installed anew: retire the old one (`pathmesh member retire {held}` on {self._birth.name}), "
+                f"if this host is {owner}, installed anew: retire the old one (`pathmesh member retire {owner}` on {self._birth.name}), "
                 "then join with the same token"
             )
-        case = "" if held == name else f"; {name!r} differs from it only in upper and lower case"
+        case = "" if owner == name else f"; {name!r} differs from it only in upper and lower case"
         raise UsageError(
-            f"a node named {held!r} is registered already, and is {standing}{case}", code=JoinCode.NAME_TAKEN, hint="; ".join(hints)
+            f"a node named {owner!r} is registered already, and is {status}{case}", code=JoinCode.NAME_TAKEN, hint="; ".join(hints)
         )
 
     def _refuse_known_keys(self, request: JoinRequest) -> None:
-        """A joiner proves that it has the token, not that it owns the keys it names: another member's are never taken."""
+        """Reject another member's keys. A joining node proves that it has the token, but not that it owns the keys it presents."""
         for member in self._engine.replica.registry.by_name.values():
             if _identity(member) & _identity(request):
                 raise UsageError(
@@ -203,25 +203,25 @@ class Members:
                     hint="was the keys directory copied from there? every node makes its own",
                 )
 
-    def maintenance_json(self, name: str, found: Maintenance) -> dict[str, Any]:
-        """A member's maintenance as users see it, with who wrote it."""
+    def maintenance_json(self, name: str, maintenance: Maintenance) -> dict[str, Any]:
+        """Return a member's maintenance entry as JSON, including its author."""
         replica = self._engine.replica
-        written = replica.fold.winner(PREFIX + name)
-        return found.json() | {"author": written and written.author, "person": written and person_of(replica.signed(written.dot))}
+        winner = replica.fold.winner(PREFIX + name)
+        return maintenance.json() | {"author": winner and winner.author, "person": winner and person_of(replica.signed(winner.dot))}
 
     async def set_maintenance(
         self, name: str, on: bool, *, reason: str = "", expires_seconds: int | None = None, dry_run: bool = False
     ) -> Dot | None:
-        """Begin (or change) a member's maintenance, or end it; None if nothing is to be written."""
+        """Start, change or end a member's maintenance. Returns the edit, or None if nothing was written."""
         member = self._engine.replica.registry.by_name.get(name)
         if member is not None and member.state is MemberState.LEFT:
             raise UsageError(f"{name} has left the cluster", code="not-found", hint="see `pathmesh member ls`")
         if member is None or not member.active:
             raise UsageError(f"no member named {name[:80]!r}", code="not-found", hint="see `pathmesh member ls`")
-        present = self._picture.config.maintenance.get(name)
-        if not on and present is None:
+        current = self._picture.config.maintenance.get(name)
+        if not on and current is None:
             return None
-        if on and present is not None and (present.reason, present.expires, expires_seconds) == (reason, None, None):
+        if on and current is not None and (current.reason, current.expires, expires_seconds) == (reason, None, None):
             return None
         now = time.time()
         expires = None if expires_seconds is None else now + expires_seconds

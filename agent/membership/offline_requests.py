@@ -1,4 +1,4 @@
-"""Short texts that an operator carries from one node to another: a request for new keys, a vote. None of them is secret."""
+"""Key-rotation requests and votes, encoded as one-line strings that an operator copies between nodes. They are not secret."""
 
 import base64
 import hashlib
@@ -12,25 +12,25 @@ _CHECK_BYTES = 6
 
 
 def slip(kind: str, cluster: str, content: bytes) -> str:
-    """One word that holds the content."""
+    """Encode a request or a vote as a single word, with a checksum that ties it to the cluster."""
     return f"{kind}.{base64.urlsafe_b64encode(content + _check(kind, cluster, content)).decode().rstrip('=')}"
 
 
 def read_slips(kind: str, cluster: str, text: str) -> list[bytes]:
-    """The contents of all of this kind in a text. UsageError if there is none, or one is damaged or of another cluster."""
-    what, command = _WORDS[kind]
-    found = []
+    """Decode all requests of this kind in a text. Raises UsageError if there is none, or if one is damaged or from another cluster."""
+    noun, command = _WORDS[kind]
+    contents = []
     for number, word in enumerate(re.findall(rf"{kind}\.([A-Za-z0-9_-]*)", text), 1):
         data = base64.urlsafe_b64decode(word + "==") if len(word) % 4 != 1 else b""
         content = data[:-_CHECK_BYTES]
         if data[-_CHECK_BYTES:] != _check(kind, cluster, content):
             raise UsageError(
-                f"{what} {number} is cut short, mistyped, or of another cluster", code="bad-text", hint=f"`{command}` shows it"
+                f"{noun} {number} is cut short, mistyped, or of another cluster", code="bad-text", hint=f"`{command}` shows it"
             )
-        found.append(content)
-    if not found:
-        raise UsageError(f"the text holds no {what}: one begins with `{kind}.`", code="bad-text", hint=f"`{command}` shows it")
-    return found
+        contents.append(content)
+    if not contents:
+        raise UsageError(f"the text holds no {noun}: one begins with `{kind}.`", code="bad-text", hint=f"`{command}` shows it")
+    return contents
 
 
 def _check(kind: str, cluster: str, content: bytes) -> bytes:

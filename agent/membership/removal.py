@@ -1,4 +1,4 @@
-"""Retiring and evicting members, and what falls with them."""
+"""Retiring and evicting members, and reviewing the edits that this revokes."""
 
 from typing import Any
 
@@ -17,52 +17,58 @@ from store.replica.replica import Replica
 from store.section_config import text_digest
 
 LISTED = 200
-"""Edits that one answer names; all are counted."""
+"""The maximum number of edits, and of keys per edit, listed in one response. Further edits are only counted."""
 
 
 class Endings:
-    """What an admin does to end a membership."""
+    """The admin operations that remove a member from the cluster."""
 
     def __init__(self, engine: Engine, writer: Writer) -> None:
         self._engine = engine
         self._writer = writer
 
     async def end(self, name: str, *, evict: bool, reason: str = "", dry_run: bool = False) -> dict[str, Any]:
-        """Take a member out for good; it takes effect on every node as soon as the edit arrives there. Says what falls."""
+        """Remove a member permanently. The removal takes effect on each node as soon as the edit arrives there.
+
+        For an eviction, the result lists the edits that are revoked.
+        """
         require_admin(self._engine, "retire members")
         replica = self._engine.replica
         admitted = (m for m in replica.authors_copy().members_at(replica.fold.clock).values() if m.name == name)
         member = (
             next(admitted, None) if name not in replica.registry.by_name else replica.registry.by_name[name]
-        )  # an admin can hide its own
+        )  # an admin can hide its own member record
         if member is None:
             raise UsageError(f"no member named {name!r}", code="not-found", hint="see `pathmesh member ls`")
-        fells = evict and replica.fold.level >= feature_level.TRUST
-        if member.state is MemberState.RETIRED and (not fells or _evicted(replica, member)):
+        revokes = evict and replica.fold.level >= feature_level.TRUST
+        if member.state is MemberState.RETIRED and (not revokes or _evicted(replica, member)):
             raise UsageError(f"{name} is retired already", code="exists")
         if name == self._engine.identity.name:
             hint = f"Run the command on another admin node, or run `pathmesh leave` on {name}."
             raise UsageError("a node cannot retire itself", code="not-self", hint=hint)
-        told = self.foresee(member) if evict else {}
-        change = {MEMBER_PREFIX + name: ended_value(member, evicted=fells)}
+        preview = self.foresee(member) if evict else {}
+        change = {MEMBER_PREFIX + name: ended_value(member, evicted=revokes)}
         await self._writer.record(
-            change, reason=reason or f"{'evicted' if fells else 'retired'} {name}", dry_run=dry_run, over_conflict=True
+            change, reason=reason or f"{'evicted' if revokes else 'retired'} {name}", dry_run=dry_run, over_conflict=True
         )
-        return {"retired": name, "evicted": fells, "dry_run": dry_run, **told}
+        return {"retired": name, "evicted": revokes, "dry_run": dry_run, **preview}
 
     def foresee(self, member: Member) -> dict[str, Any]:
-        """What an eviction of the member would fell, as far as this node can know what it lacks, and what of the member's stays."""
+        """Return the edits that evicting the member would revoke, and the member's contributions that would remain.
+
+        Edits that this node has not committed are revoked, so the list includes only those that it knows are missing.
+        """
         engine, replica = self._engine, self._engine.replica
         table = replica.authors_copy()
-        line = {actor for actor, admitted in replica.authors.items() if admitted[0].name == member.name}
+        lineage = {actor for actor, admitted in replica.authors.items() if admitted[0].name == member.name}
         waiting = []
         for signed in engine.held_back:
-            if signed.edit.owner in line and table.may(signed.edit):
+            if signed.edit.owner in lineage and table.may(signed.edit):
                 waiting.append(signed.edit)
-                line.update(each.actor for each in table.learn(signed.edit) if not replica.knows(each.actor))
+                lineage.update(author.actor for author in table.learn(signed.edit) if not replica.knows(author.actor))
         others = [m.name for m in replica.registry.active if m.name not in (member.name, engine.identity.name)]
-        unsure = [n for n in others if not engine.connected(n) or not dominates(replica.fold.clock, engine.clock_of(n) or {})]
-        let_in = [m.name for m in replica.registry.active if m.name != member.name and _sponsor(replica, m) == member.name]
+        maybe_ahead = [n for n in others if not engine.connected(n) or not dominates(replica.fold.clock, engine.clock_of(n) or {})]
+        sponsored = [m.name for m in replica.registry.active if m.name != member.name and _sponsor(replica, m) == member.name]
         written = sorted(k for k in replica.fold if in_document(k) and (w := replica.fold.winner(k)) and w.author == member.name)
         warnings = []
         if replica.fold.level < feature_level.TRUST:
@@ -72,23 +78,29 @@ class Endings:
                 f"and edits of {member.name} that a member passes on are still taken: "
                 f"`pathmesh cluster level --raise {feature_level.TRUST}`, then evict it again"
             )
-        elif unsure:
+        elif maybe_ahead:
             warnings.append(
-                f"{listed(unsure, 5)} may have edits of {member.name} that are not here: they fall, see `pathmesh member fallen`"
+                f"{listed(maybe_ahead, 5)} may have edits of {member.name} that are not here: they fall, see `pathmesh member fallen`"
             )
-        falls = _listing(replica, waiting)
-        return {"falls": falls, "stays": {"members": let_in, "sections": written}, "warnings": warnings}
+        revoked = _listing(replica, waiting)
+        return {"falls": revoked, "stays": {"members": sponsored, "sections": written}, "warnings": warnings}
 
     def fallen(self) -> dict[str, Any]:
-        """What has fallen and is still in the log. `held` are the keys for which hosts keep what they have; `digest` names this list."""
+        """Return the revoked edits that are still in the log.
+
+        `held` lists the keys for which hosts keep their current settings. `digest` identifies this list for `confirm`.
+        """
         replica = self._engine.replica
         edits = [signed.edit for signed in map(replica.signed, replica.fallen) if signed is not None]
-        held = sorted(replica.unconfirmed_keys)
+        held_keys = sorted(replica.unconfirmed_keys)
         digest = text_digest(" ".join(map(str, sorted(replica.unconfirmed))))
-        return {**_listing(replica, edits), "held": [{"key": key, "then": replica.fold.value(key)} for key in held], "digest": digest}
+        return {**_listing(replica, edits), "held": [{"key": key, "then": replica.fold.value(key)} for key in held_keys], "digest": digest}
 
     async def confirm(self, digest: str, *, reason: str = "", dry_run: bool = False) -> Dot | None:
-        """Let the hosts follow the configuration without what fell. ConflictError if the list is not the one with this digest any more."""
+        """Confirm the revocations, so that hosts apply the configuration without the revoked edits.
+
+        Raises ConflictError if the list of revocations no longer matches `digest`.
+        """
         require_admin(self._engine, "confirm what fell")
         if not self._engine.replica.unconfirmed:
             return None
@@ -100,18 +112,20 @@ class Endings:
 
 
 def _evicted(replica: Replica, member: Member) -> bool:
-    """Whether all that ever had the member's name are."""
+    """Return whether every actor that ever had the member's name has been evicted."""
     table, actors = replica.authors_copy(), (actor for actor, admitted in replica.authors.items() if admitted[0].name == member.name)
-    return all(any(end.evicts and end.deed.dot not in replica.fallen for end in table.ended(actor)) for actor in actors)
+    return all(
+        any(revocation.evicts and revocation.deed.dot not in replica.fallen for revocation in table.ended(actor)) for actor in actors
+    )
 
 
 def _sponsor(replica: Replica, member: Member) -> str:
-    """Who let the member in, before all changes of its keys; empty for the founder."""
-    actor, seen = member.actor, set()
-    while actor not in seen and (admitted := replica.authors.get(actor)) and (signed := replica.signed(admitted[0].by)) is not None:
+    """Return the name of the node that first admitted the member, before any key rotation. It is empty for the founder."""
+    actor, visited = member.actor, set()
+    while actor not in visited and (admitted := replica.authors.get(actor)) and (signed := replica.signed(admitted[0].by)) is not None:
         if replica.signed_by(signed.edit) != member.name:
             return replica.signed_by(signed.edit)
-        seen.add(actor)
+        visited.add(actor)
         actor = signed.edit.owner
     return ""
 

@@ -36,7 +36,7 @@ def original_runs(state: OpenedState) -> bool:
 
 
 async def announce(engine: Engine, keys: NodeKeys) -> None:
-    """Send one hello to the peers, so that they raise the alarm `clone` and the copy does not go unnoticed."""
+    """Send one hello to the peers, so that they raise the `clone` alarm and the copy does not go unnoticed."""
     me, replica = engine.identity, engine.replica
     hello = Hello(replica.cluster_id, me.name, me.actor, codec.VERSION_MIN, codec.VERSION_MAX, me.boot_nonce)
     peers = [member for member in replica.registry.active if member.name != me.name] or [m for m in me.bootstrap if m.name != me.name]
@@ -50,9 +50,9 @@ async def take_over(settings: Settings) -> tuple[str, bool]:
     """
     try:
         state = await open_state(settings)
-    except UnavailableError as fault:
-        if fault.code == ALREADY_RUNNING:
-            fault.hint = f"The agent must be stopped first. Run `{TAKE_OVER}` on this host."
+    except UnavailableError as error:
+        if error.code == ALREADY_RUNNING:
+            error.hint = f"The agent must be stopped first. Run `{TAKE_OVER}` on this host."
         raise
     name, directory = state.birth.name, settings.node.state_dir
     try:
@@ -62,8 +62,8 @@ async def take_over(settings: Settings) -> tuple[str, bool]:
         if state.copy:
             (directory / COPY_MARKER).unlink()
             atomic_file.sync_directory(directory)
-    except OSError as fault:
-        raise UnavailableError(f"{directory / COPY_MARKER}: cannot be removed: {fault.strerror}", code=STATE_DIR) from None
+    except OSError as error:
+        raise UnavailableError(f"{directory / COPY_MARKER}: cannot be removed: {error.strerror}", code=STATE_DIR) from None
     finally:
         await state.database.close()
     return name, state.copy

@@ -1,4 +1,4 @@
-"""What this side has written since another one retired it, for people to carry over."""
+"""Split-brain recovery: the changes made on this side since the other side retired it, for an admin to carry over."""
 
 from functools import reduce
 from typing import Any
@@ -10,14 +10,18 @@ from store.section_config import for_people, write
 
 
 def written_since(engine: Engine) -> dict[str, Any]:
-    """The other sides, the sections that they lack as text, those that were removed here, and the overrides if they changed."""
-    fold, sides = engine.replica.fold, engine.other_sides
-    shared = reduce(meet, (side.clock for side in sides.values()), dict(fold.clock))
-    since = {key: won.value for key in sorted(fold) if (won := fold.winner(key)) is not None and not covers(shared, won.dot)}
+    """Return the other sides, the sections that they are missing as text, the sections removed here, and any changed overrides."""
+    registers, sides = engine.replica.fold, engine.other_sides
+    common_clock = reduce(meet, (side.clock for side in sides.values()), dict(registers.clock))
+    newer = {
+        key: winner.value
+        for key in sorted(registers)
+        if (winner := registers.winner(key)) is not None and not covers(common_clock, winner.dot)
+    }
     return {
         "sides": sorted(sides),
-        "text": for_people(write({key: value for key, value in since.items() if value is not None})),
-        "removed": [key for key, value in since.items() if value is None and is_config_key(key)],
-        "removals_complete": dominates(shared, engine.replica.floor),
-        "overrides": (since[OVERRIDES] or {}).get("text", "") if OVERRIDES in since else None,
+        "text": for_people(write({key: value for key, value in newer.items() if value is not None})),
+        "removed": [key for key, value in newer.items() if value is None and is_config_key(key)],
+        "removals_complete": dominates(common_clock, engine.replica.floor),
+        "overrides": (newer[OVERRIDES] or {}).get("text", "") if OVERRIDES in newer else None,
     }
