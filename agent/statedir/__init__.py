@@ -1,1 +1,1 @@
-"""What this node keeps on its disk: made once, opened at each start, guarded against older copies."""
+"""The node's state directory: creation, opening at startup, rollback detection, key changes, backup and restore."""

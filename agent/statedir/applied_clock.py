@@ -1,7 +1,10 @@
-"""The clock of the configuration that this host last had in effect: who knows less than that must take nothing away from the host.
+"""The vector clock of the configuration that was last applied on this host.
 
-It is kept twice, in the database and in the guard file, and the greater of the two counts: a database that was put back from an older copy
-brings an older clock with it. If the guard file is lost, the node counts as restored, and takes nothing away before it has met all members.
+A node whose log is behind this clock must not remove anything from the host.
+
+The clock is stored both in the database and in the watermark file, and the join of the two is used, because a database restored
+from an older copy contains an older clock. If the watermark file is lost, the node is treated as restored and removes nothing until
+it has synchronized with all members.
 """
 
 import asyncio
@@ -16,38 +19,41 @@ from store.replica.clocks import Vector, dominates, join, meet
 
 RECORD_KIND = "applied"
 RESTORE_KIND = "restore"
-"""Kind and id of the record that `pathmesh restore` leaves."""
+"""The kind and id of the record that `pathmesh restore` writes."""
 _ID = "clock"
 
 
 class AppliedClock:
-    """Both places. UnavailableError from the methods that write: then the former clock stands in one of them at least."""
+    """Reads and updates both copies of the applied clock.
 
-    def __init__(self, records: Records, keeper: Keeper) -> None:
+    Methods that write may raise UnavailableError. At least one copy then still contains the previous clock.
+    """
+
+    def __init__(self, records: Records, watermark_file: Keeper) -> None:
         self._records = records
-        self._keeper = keeper
+        self._keeper = watermark_file
         self._lock = asyncio.Lock()
         self._unknown = True
         self._written: dict[bytes, int] | None = None
-        """What the database has, if this process has certainly written it."""
+        """The clock in the database, if this process is certain to have written it."""
 
     async def unknown(self) -> bool:
-        """Whether the host may have more than any clock says: the node came from a backup, and so may all its peers.
+        """Return whether the host may be ahead of every known clock, because this node (and possibly every peer) was restored.
 
-        That ends when the host is in sync with nothing taken away, or somebody gives up what is lost.
+        This state ends when the host is in sync without any removal, or when an admin accepts the loss of the missing edits.
         """
         self._unknown = self._unknown and bool(await self._records.load(RESTORE_KIND))
         return self._unknown
 
     async def read(self) -> dict[bytes, int]:
-        """What was last in effect; empty if nothing ever was."""
+        """Return the clock that was last applied. It is empty if nothing was ever applied."""
         return join(self._keeper.guard.applied, await self._stored())
 
     async def reached(self, clock: Vector, known: Callable[[], Vector]) -> None:
-        """The configuration of this clock is in effect now; durable. What was known before stays so, whatever this clock lacks.
+        """Durably record that the configuration at `clock` is in effect. The stored clock never decreases here.
 
-        `known()` is the clock of the log now. If it has not all of `clock`, the log was replaced while the host was changed, and nothing
-        is noted: what went with it will never come, and the next apply is not far.
+        `log_clock()` returns the log's current clock. If that does not cover `clock`, the log was replaced during the apply and
+        nothing is recorded. The edits that were dropped will never arrive, and another apply follows soon.
         """
         async with self._lock:
             if dominates(known(), clock):
@@ -58,11 +64,11 @@ class AppliedClock:
 
     @contextlib.asynccontextmanager
     async def replaced(self, clock: Vector) -> AsyncIterator[None]:
-        """While the log is replaced by one with this clock.
+        """Lower the applied clock, then hold the lock while the caller replaces the log with one at `clock`.
 
-        What it has not of the present one is written anew under other names, and nobody waits for that. What the present one never had,
-        because it was restored itself, is waited for as before. All of it before the log itself: else a crash in between would leave a
-        clock that nobody will ever have.
+        Edits of the current log that the new log does not contain are reissued under other dots, so the node must stop waiting for
+        them. It keeps waiting for edits that the current log never had because it was itself restored. The clock is lowered before
+        the log is replaced. Otherwise a crash in between would leave a clock that no node can ever reach.
         """
         async with self._lock:
             stored = await self._stored()
@@ -72,7 +78,7 @@ class AppliedClock:
             yield
 
     async def give_up(self, clock: Vector) -> None:
-        """Somebody says that what this clock has not is lost for good."""
+        """Accept, at an admin's request, that the edits beyond `clock` are permanently lost."""
         async with self._lock:
             await self._keeper.give_up(clock)
             stored = await self._stored()
@@ -86,8 +92,8 @@ class AppliedClock:
     async def _stored(self) -> dict[bytes, int]:
         if self._written is not None:
             return self._written
-        found = (await self._records.load(RECORD_KIND)).get(_ID)
-        return msgspec.msgpack.decode(found, type=dict[bytes, int]) if found else {}
+        record = (await self._records.load(RECORD_KIND)).get(_ID)
+        return msgspec.msgpack.decode(record, type=dict[bytes, int]) if record else {}
 
     async def _store(self, before: dict[bytes, int], clock: dict[bytes, int]) -> None:
         if clock != before:

@@ -1,4 +1,7 @@
-"""Making a backup: database and keys of one moment, read from the files, so that no key passes the agent's socket."""
+"""Creation of a backup: a consistent snapshot of the database and the keys.
+
+Both are read directly from their files, so that no key passes through the agent's socket.
+"""
 
 import os
 import sqlite3
@@ -21,7 +24,7 @@ from store.errors import UnavailableError, UsageError
 
 
 def back_up(settings: Settings, target: Path) -> Label:
-    """Write a new file of mode 0600, whole or not at all; on the disk when it returns. Raises PathmeshError."""
+    """Atomically write a backup to a new file with mode 0600. The file is durable on return. Raises PathmeshError."""
     state, keys_dir = settings.node.state_dir, settings.node.keys_dir
     _check_new(target)
     try:
@@ -31,17 +34,19 @@ def back_up(settings: Settings, target: Path) -> Label:
             raise not_a_member(settings)
         load_keys(settings)
         keys = key_files(keys_dir)
-        with snapshot(state / FILE_NAME) as found:
+        with snapshot(state / FILE_NAME) as dump:
             if key_files(keys_dir) != keys:
                 raise UsageError(f"{keys_dir}: the keys are being changed; nothing was written", code="busy", hint="try again")
-            birth = decode_birth(found.meta.get("node"), settings)
-            label = Label(birth.name, birth.cluster_name, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), __version__, found.revision)
-            _write(target, packed(label, keys, found.rows()))
-    except OSError as fault:
-        message = f"{fault.filename}: cannot be read: {fault.strerror}"
+            identity = decode_birth(dump.meta.get("node"), settings)
+            label = Label(
+                identity.name, identity.cluster_name, time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), __version__, dump.revision
+            )
+            _write(target, packed(label, keys, dump.rows()))
+    except OSError as error:
+        message = f"{error.filename}: cannot be read: {error.strerror}"
         raise UnavailableError(message, code=STATE_DIR, hint="run it as root, or as the agent's user") from None
-    except (sqlite3.Error, ValueError) as fault:
-        message = f"{state / FILE_NAME}: {fault}; nothing was written"
+    except (sqlite3.Error, ValueError) as error:
+        message = f"{state / FILE_NAME}: {error}; nothing was written"
         raise UnavailableError(message, code=DATABASE_FAILED, hint="see `pathmesh doctor`") from None
     return label
 
@@ -51,15 +56,19 @@ def _check_new(target: Path) -> None:
         raise UsageError(f"{target}: exists; nothing was written", code="file-exists", hint="name another file")
 
 
-def _write(target: Path, pieces: Iterable[bytes]) -> None:
-    """Not by `durable.create`: the directory is not ours, so `NAME.tmp` may be somebody's, and a share may have no hard links."""
+def _write(target: Path, chunks: Iterable[bytes]) -> None:
+    """Write the file atomically.
+
+    This does not use `atomic_file.create`. The directory is not managed by Pathmesh, so `NAME.tmp` may be an unrelated file, and a
+    network share may not support hard links.
+    """
     try:
         descriptor, name = tempfile.mkstemp(".tmp", ".pathmesh-backup-", target.parent)
         try:
             with os.fdopen(descriptor, "wb") as file:
                 if (mode := os.fstat(descriptor).st_mode & 0o777) & 0o077:
                     raise OSError(0, f"files there get mode {mode:04o}, and others could read the keys")
-                file.writelines(pieces)
+                file.writelines(chunks)
                 file.flush()
                 os.fsync(descriptor)
             _check_new(target)
@@ -67,5 +76,5 @@ def _write(target: Path, pieces: Iterable[bytes]) -> None:
         finally:
             Path(name).unlink(missing_ok=True)
         atomic_file.sync_directory(target.parent)
-    except OSError as fault:
-        raise UsageError(f"{target}: cannot be written: {fault.strerror}", code="file-unwritable", hint="choose another place") from None
+    except OSError as error:
+        raise UsageError(f"{target}: cannot be written: {error.strerror}", code="file-unwritable", hint="choose another place") from None

@@ -1,4 +1,7 @@
-"""Making a node: `init` starts a cluster, `join` enters one; without an agent, once per node, and undone as a whole if it fails."""
+"""Node setup: `init_cluster` creates a cluster and `join_cluster` joins one.
+
+Setup runs once per node, without an agent, and is rolled back completely if it fails.
+"""
 
 import asyncio
 import contextlib
@@ -33,15 +36,15 @@ from store.replica.replica import Replica
 
 JOIN_TIMEOUT_SECONDS = 15.0
 _BEGUN = "begun"
-"""A fact that is stored before the keys are written. It marks them as leftovers if the command is interrupted."""
+"""A `meta` key that is stored before the keys are written. It marks them as leftovers if the command is interrupted."""
 _JOINING = "joining"
 _KEY_FILES = (MESH_FILE, JOIN_FILE, SIGNING_FILE)
 _UNANSWERED = frozenset({JOIN_TIMEOUT, JOIN_FAILED})
-"""With these it is open whether the sponsor registered the node."""
+"""Error codes after which it is unknown whether the sponsor registered the node."""
 
 
 class _Stage(Enum):
-    """How far a node has come."""
+    """The progress of a node's setup."""
 
     NOTHING = "never made"
     BEGUN = "interrupted before any other node could learn of its keys"
@@ -50,16 +53,16 @@ class _Stage(Enum):
 
 
 def init(settings: Settings, name: str, cluster: str) -> None:
-    """Make keys, database and a new cluster with this node as its first admin; refuses if one exists."""
+    """Create the keys, the database and a new cluster with this node as its first admin. Fails if the node is already set up."""
     check_names(name, cluster)
     check_new(settings, None)
     asyncio.run(_init(settings, name, cluster))
 
 
 def join(settings: Settings, token_text: str, name: str) -> JoinReply:
-    """Make keys, enter the cluster that the token names, and keep and return what its sponsor said.
+    """Create the keys, join the token's cluster, and store and return the sponsor's reply.
 
-    If the sponsor's answer is lost, the node may be registered already: keys and actor are kept, and the next `join` goes on with them.
+    If the reply is lost, the node may already be registered. The keys and the actor are then kept, and the next attempt reuses them.
     """
     check_names(name, "x")
     token = JoinToken.parse(token_text)
@@ -68,7 +71,7 @@ def join(settings: Settings, token_text: str, name: str) -> JoinReply:
 
 
 def check_new(settings: Settings, token_text: str | None) -> None:
-    """Raise what `init`, or `join` with this token, would raise for a node that was set up before, or for what is no token."""
+    """Raise the error that setup would raise for an invalid token or an existing node. Pass no token to check for `init`."""
     token = None if token_text is None else JoinToken.parse(token_text)
     stage = asyncio.run(_stage(settings))
     if stage is _Stage.JOINING and token is None:
@@ -79,7 +82,7 @@ def check_new(settings: Settings, token_text: str | None) -> None:
 
 
 def check_names(name: str, cluster: str) -> None:
-    """UsageError for a name that no node or cluster may have."""
+    """Raise UsageError if the node name or the cluster name is invalid."""
     if not is_node_name(name):
         raise UsageError(f"{name!r} is no node name: letters, digits and '-', at most 63", code="bad-name", hint="name it with --name")
     if not cluster or len(cluster) > 63 or not cluster.isprintable():
@@ -87,7 +90,7 @@ def check_names(name: str, cluster: str) -> None:
 
 
 def advertised(listen: str, advertise: str | None) -> str:
-    """The endpoint that others are told: the configured one, or the listening one with this host's address in place of a wildcard."""
+    """Return the endpoint to advertise: `advertise` if set, otherwise `listen` with a wildcard replaced by this host's address."""
     if advertise is not None:
         return advertise
     host, _, port = listen.removeprefix("tcp://").rpartition(":")
@@ -97,12 +100,12 @@ def advertised(listen: str, advertise: str | None) -> str:
         return f"tcp://{routed}:{port}"
     from agent.settings.own_addresses import at, reachable
 
-    found = reachable(listen)
-    return at(found[0].ip, listen) if len(found) == 1 else f"tcp://127.0.0.1:{port}"
+    addresses = reachable(listen)
+    return at(addresses[0].ip, listen) if len(addresses) == 1 else f"tcp://127.0.0.1:{port}"
 
 
 def _routed_address() -> str | None:
-    """The address of the interface with the default route, if there is one; no packet is sent to find it."""
+    """Return the address of the interface with the default route, if there is one. No packet is sent."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.connect(("192.0.2.1", 9))
@@ -114,27 +117,27 @@ def _routed_address() -> str | None:
 def _refuse_if_made(settings: Settings, stage: _Stage, token: JoinToken | None = None) -> None:
     directory = settings.node.state_dir
     traces = (directory / GUARD_NAME, *(settings.node.keys_dir / name for name in _KEY_FILES))
-    made = directory / FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
-    if made is not None:
+    existing = directory / FILE_NAME if stage is not _Stage.NOTHING else next((path for path in traces if path.exists()), None)
+    if existing is not None:
         raise UsageError(
-            f"{made}: this node was set up before{_home(directory, token)}; nothing was changed",
+            f"{existing}: this node was set up before{_home(directory, token)}; nothing was changed",
             code="already-member",
             hint=f"Run `systemctl start pathmesh` on this host to use it. To start over, run {set_aside(settings.node)}.",
         )
 
 
 def _home(state_dir: Path, token: JoinToken | None) -> str:
-    """The cluster that this node belongs to, as far as that is known, and whether the token is of another one."""
+    """Return a message suffix that names this node's cluster, if known, and notes if the token is for another cluster."""
     with contextlib.suppress(GuardDamaged, PathmeshError):
-        guard = read_guard(state_dir)
-        if guard is not None:
-            other = ", and the token is of another one" if token is not None and token.cluster != guard.birth.cluster_id else ""
-            return f": it belongs to the cluster {guard.birth.cluster_name!r}{other}"
+        watermark = read_guard(state_dir)
+        if watermark is not None:
+            other = ", and the token is of another one" if token is not None and token.cluster != watermark.birth.cluster_id else ""
+            return f": it belongs to the cluster {watermark.birth.cluster_name!r}{other}"
     return ""
 
 
 def _undo(settings: Settings) -> None:
-    """Leave the directories as they were. The keys go first, because only the database marks them as leftovers."""
+    """Remove the files that setup created. The keys are removed first, because only the database marks them as leftovers."""
     _forget_keys(settings)
     _forget(settings.node.state_dir, [GUARD_NAME, *(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
 
@@ -156,8 +159,8 @@ async def _open_new(settings: Settings) -> Database:
     existed = (settings.node.state_dir / FILE_NAME).exists()
     try:
         database = await Database.open(settings.node.state_dir)
-    except PathmeshError as fault:
-        if not existed and fault.code != ALREADY_RUNNING:
+    except PathmeshError as error:
+        if not existed and error.code != ALREADY_RUNNING:
             _forget(settings.node.state_dir, [*(f"{FILE_NAME}{suffix}" for suffix in ("", "-wal", "-shm")), "lock"])
         raise
     try:
@@ -193,7 +196,7 @@ async def _init(settings: Settings, name: str, cluster: str) -> None:
 
 
 def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level: int) -> tuple[Birth, Member, SignedEdit]:
-    """A new cluster with this node as its admin, and its first edit."""
+    """Return the identity, the member record and the first edit of a new cluster with this node as its admin."""
     actor, cluster_id = secrets.token_bytes(ACTOR_BYTES), secrets.token_hex(16)
     member = Member(
         name,
@@ -226,20 +229,20 @@ def founding(settings: Settings, keys: NodeKeys, name: str, cluster: str, level:
 
 async def _found(settings: Settings, database: Database, name: str, cluster: str) -> None:
     keys = await _new_keys(settings, database)
-    birth, member, signed = founding(settings, keys, name, cluster, LEVEL)  # who is of an older version cannot join, and is told so
-    await database.begin_anew({"node": encode_birth(birth)}, [signed], ())
-    write_guard(settings.node.state_dir, Guard(birth, least=1, ceiling=1, members=(member,)))
+    identity, member, signed = founding(settings, keys, name, cluster, LEVEL)  # older versions are refused when they try to join
+    await database.begin_anew({"node": encode_birth(identity)}, [signed], ())
+    write_guard(settings.node.state_dir, Guard(identity, least=1, ceiling=1, members=(member,)))
 
 
 async def _stage(settings: Settings) -> _Stage:
-    """How far this node's database says it has come; one that says nothing is as good as none."""
+    """Return the setup stage recorded in the database. An empty database counts as no database."""
     finish_if_interrupted(settings)  # Otherwise the agent would finish that restore later, and replace the new node.
     if not (settings.node.state_dir / FILE_NAME).exists():
         return _Stage.NOTHING
     try:
         database = await Database.open(settings.node.state_dir)
-    except UnavailableError as fault:
-        if fault.code == ALREADY_RUNNING:
+    except UnavailableError as error:
+        if error.code == ALREADY_RUNNING:
             return _Stage.MADE
         raise
     try:
@@ -249,7 +252,7 @@ async def _stage(settings: Settings) -> _Stage:
 
 
 def _stage_of(settings: Settings, loaded: Loaded) -> _Stage:
-    # The guard file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
+    # The watermark file is the last thing that a join writes, and the epoch is the first thing that an agent writes.
     complete = "node" in loaded.meta and ("epoch" in loaded.meta or (settings.node.state_dir / GUARD_NAME).exists())
     if _JOINING in loaded.meta and not complete and not loaded.log:
         return _Stage.JOINING
@@ -259,38 +262,41 @@ def _stage_of(settings: Settings, loaded: Loaded) -> _Stage:
 
 
 async def _join(settings: Settings, token: JoinToken, name: str) -> JoinReply:
-    """Ask the sponsor. Undone if it is certain that nobody registered this node, now or in an earlier try, or that it was retired."""
-    database, certain = await _open_new(settings), False
+    """Send the join request to the sponsor.
+
+    After a failure, setup is rolled back only if it is certain that no attempt registered this node, or that the node was retired.
+    """
+    database, can_undo = await _open_new(settings), False
     try:
         try:
             earlier = (await database.load()).meta.get(_JOINING)
             if not all((settings.node.keys_dir / file).exists() for file in _KEY_FILES):
-                earlier = None  # The undoing of a refused join was interrupted.
-            certain = earlier is None
+                earlier = None  # The rollback of a refused join was interrupted.
+            can_undo = earlier is None
             keys = await _new_keys(settings, database) if earlier is None else NodeKeys.load(settings.node.keys_dir)
             actor = earlier or secrets.token_bytes(ACTOR_BYTES)
             await database.put_meta({_JOINING: actor})
-            certain = False
+            can_undo = False
             try:
                 endpoint = advertised(settings.gossip.listen, settings.gossip.advertise)
                 reply = await request_join(token, request_of(token, name, actor, keys, endpoint), JOIN_TIMEOUT_SECONDS)
-            except PathmeshError as fault:
-                certain = fault.code == JoinCode.RETIRED or (earlier is None and fault.code not in _UNANSWERED)
+            except PathmeshError as error:
+                can_undo = error.code == JoinCode.RETIRED or (earlier is None and error.code not in _UNANSWERED)
                 raise
             reach("setup.admitted")
-            birth = Birth(name, actor, reply.cluster, reply.cluster_name, _bootstrap(reply))
-            await database.put_meta({"node": encode_birth(birth)})
+            identity = Birth(name, actor, reply.cluster, reply.cluster_name, _bootstrap(reply))
+            await database.put_meta({"node": encode_birth(identity)})
             reach("setup.stored")
-            write_guard(settings.node.state_dir, Guard(birth, members=birth.bootstrap))
+            write_guard(settings.node.state_dir, Guard(identity, members=identity.bootstrap))
         finally:
             await database.close()
     except BaseException:
-        if certain:
+        if can_undo:
             _undo(settings)
         raise
     return reply
 
 
 def _bootstrap(reply: JoinReply) -> tuple[Member, ...]:
-    """Those whom the sponsor named, trusted until the registry itself is here."""
+    """Return the members that the sponsor listed. They are trusted until this node has received the registry."""
     return tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)

@@ -1,4 +1,4 @@
-"""Writes other nodes' health to the file, now and then: it is shown before it is written, and read back as "last known" only."""
+"""Write-behind storage of other nodes' health. Health is displayed before it is stored, and is read back only as "last known"."""
 
 import asyncio
 import time
@@ -15,76 +15,76 @@ from store.health.streams import SMALL_STREAM_BYTES, Head, HealthStream, Held, c
 
 EVERY_SECONDS = 1.0
 RAREST_SECONDS = 16.0
-"""While health keeps changing, each rest is twice the one before, up to this."""
+"""While health keeps changing, the interval between writes doubles up to this limit."""
 BYTES_A_SECOND = 64 * 1024
-"""After large rows the rest is longer, up to the same."""
+"""The target write rate. A large write lengthens the following interval, up to the same limit."""
 CHANGED_SHARE = 1 / 8
-"""Of a large stream only the entries that changed are written, until they are more than this share of it."""
+"""For a large stream, only the changed entries are written until they exceed this fraction of the stream."""
 _Whole = tuple[Head, Mapping[tuple[str, str], Held]]
 
 log = structlog.get_logger("health-keeper")
 
 
 class HealthKeeper:
-    """Keeps the rows of the `health` table as the engine's streams are."""
+    """Keeps the `health` table up to date with the engine's health streams."""
 
     def __init__(self, database: Database, engine: Engine) -> None:
         self._database = database
         self._engine = engine
         self._dirty: set[str] = set()
         self._whole: dict[str, _Whole] = {}
-        """What the rows of large streams hold, as far as this process has written them."""
+        """The content of each large stream's full row, if this process wrote it."""
         self._wake = asyncio.Event()
 
     def news(self, change: Publish) -> None:
-        """Take note of whose content moved."""
+        """Mark the nodes whose health changed as dirty."""
         others = change.health - {self._engine.identity.name}
         if others:
             self._dirty |= others
             self._wake.set()
 
     async def run(self) -> None:
-        """Write until cancelled, and what is left then. A failed write is logged and tried again with the next change."""
-        rest = EVERY_SECONDS
+        """Write dirty streams until cancelled, then flush the rest. A failed write is logged and retried with the next change."""
+        interval = EVERY_SECONDS
         try:
             while True:
                 await self._wake.wait()
                 self._wake.clear()
-                rest = min(max(rest, await self._write() // BYTES_A_SECOND), RAREST_SECONDS)
-                await asyncio.sleep(rest)
-                rest = min(2 * rest, RAREST_SECONDS) if self._wake.is_set() else EVERY_SECONDS
+                interval = min(max(interval, await self._write() // BYTES_A_SECOND), RAREST_SECONDS)
+                await asyncio.sleep(interval)
+                interval = min(2 * interval, RAREST_SECONDS) if self._wake.is_set() else EVERY_SECONDS
         finally:
             if self._dirty:
                 await self._write()
 
     async def _write(self) -> int:
-        """Returns how many bytes the rows have."""
+        """Write the dirty streams and return the number of bytes in their rows."""
         dirty, self._dirty = self._dirty, set()
         streams = self._engine.exchange.streams
         rows: dict[str, bytes] = {}
-        whole: dict[str, _Whole] = {}
+        full_rows: dict[str, _Whole] = {}
         try:
             for node, stream in [(node, streams[node]) for node in dirty & streams.keys()]:
                 changed = self._since_whole(node, stream)
                 if changed is None and stream.size > SMALL_STREAM_BYTES:
-                    whole[node] = (stream.head, stream.entries)
-                for piece in encode_stream_in_turns(stream, changed):
-                    rows[node if changed is None else node + SINCE] = piece
+                    full_rows[node] = (stream.head, stream.entries)
+                for encoded in encode_stream_in_turns(stream, changed):
+                    rows[node if changed is None else node + SINCE] = encoded
                     await asyncio.sleep(0)
-            anew = {node for node in dirty if node + SINCE not in rows}
-            self._whole = {node: known for node, known in self._whole.items() if node not in anew}
-            await self._database.save_streams(rows, (anew - rows.keys()).union(node + SINCE for node in anew), time.time())
-            self._whole |= whole
+            rewritten = {node for node in dirty if node + SINCE not in rows}
+            self._whole = {node: row for node, row in self._whole.items() if node not in rewritten}
+            await self._database.save_streams(rows, (rewritten - rows.keys()).union(node + SINCE for node in rewritten), time.time())
+            self._whole |= full_rows
         except asyncio.CancelledError:
             self._dirty |= dirty
             raise
-        except PathmeshError as fault:
+        except PathmeshError as error:
             self._dirty |= dirty
-            log.warning("health not written", why=fault.message)
+            log.warning("health not written", why=error.message)
         return sum(map(len, rows.values()))
 
     def _since_whole(self, node: str, stream: HealthStream) -> list[Held] | None:
-        """The entries that the node's whole row has not; None if that is to be written."""
+        """Return the entries that changed since the node's full row was written, or None if a new full row must be written."""
         head, before = self._whole.get(node, (None, {}))
         if head is None or head.actor != stream.head.actor or head.content > stream.head.content:
             return None

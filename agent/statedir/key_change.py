@@ -1,10 +1,10 @@
-"""A change of this node's keys on the disk: one file beside them says how far it is, so a crash at any step leaves a node that starts.
+"""The on-disk state of a key rotation. One file in the keys directory records the progress, so the node can start after any crash.
 
-1. The new keys wait in that file. Nothing uses them.
-2. It is `decided`: the cluster has the new keys, or the old ones have leaked. The agent starts again.
-3. A start puts them into the key files, and takes them out of this one.
-4. Every start takes the actor from here, also if database and guard are older.
-5. The old mesh key goes once every member knows the new one.
+1. The new keys are stored in that file and are not used yet.
+2. The change becomes `decided` when the cluster has the new keys, or when the old keys have leaked. The agent restarts.
+3. At startup, the new keys are written to the key files and removed from this file.
+4. Every startup reads the actor from this file, even if the database and the watermark file are older.
+5. The old mesh key is removed once every member knows the new key.
 """
 
 import hashlib
@@ -29,7 +29,7 @@ _KIND = "pathmesh-key-change-1"
 
 
 class KeyChange(msgspec.Struct, frozen=True):
-    """What the file holds. `files` are the new key files; `old_mesh` is the public and the secret half of the old mesh key."""
+    """The content of the file. `files` contains the new key files. `old_mesh` is the old mesh key pair (public, secret)."""
 
     cluster: str
     name: str
@@ -47,34 +47,34 @@ class KeyChange(msgspec.Struct, frozen=True):
 
     @property
     def actor(self) -> bytes:
-        """The actor that the node goes on as."""
+        """The node's actor after the change."""
         return successor_actor(self.name, self.signing_key, self.curve_key)
 
 
 def prepared(birth: Birth, old: NodeKeys, *, leaked: bool) -> KeyChange:
-    """New keys for this node. Of leaked ones nothing is kept, and there is no way back to them."""
+    """Generate new keys for this node. Leaked keys are not retained, and the change is then decided immediately."""
     keys, proof = NodeKeys.succeeding(birth.name, birth.actor)
-    kept = None if leaked else (old.mesh_public, old.mesh_secret)
+    old_mesh = None if leaked else (old.mesh_public, old.mesh_secret)
     return KeyChange(
-        birth.cluster_id, birth.name, birth.actor, keys.mesh_public, keys.signing_public, proof, leaked, leaked, keys.files(), kept
+        birth.cluster_id, birth.name, birth.actor, keys.mesh_public, keys.signing_public, proof, leaked, leaked, keys.files(), old_mesh
     )
 
 
 def write_change(directory: Path, change: KeyChange) -> None:
-    """On the disk when it returns; else UnavailableError, and the former file stands."""
+    """Durably write the change. On failure, raises UnavailableError and leaves the previous file in place."""
     body = msgspec.msgpack.encode(change)
     _write(directory / FILE_NAME, msgspec.msgpack.encode((_KIND, body, hashlib.sha256(body).digest())))
 
 
 def read_change(directory: Path) -> KeyChange | None:
-    """The last change; None if there never was one. UsageError if the file cannot be used."""
+    """Return the last key change, or None if there has been none. Raises UsageError if the file is unreadable or damaged."""
     path = directory / FILE_NAME
     try:
         return _decode_change(path, path.read_bytes())
     except FileNotFoundError:
         return None
-    except OSError as fault:
-        raise UsageError(f"{path}: cannot be read: {fault.strerror}", code=KEY_UNREADABLE) from None
+    except OSError as error:
+        raise UsageError(f"{path}: cannot be read: {error.strerror}", code=KEY_UNREADABLE) from None
 
 
 def keys_in(files: Mapping[str, bytes]) -> tuple[NodeKeys, KeyChange | None]:
@@ -95,7 +95,7 @@ def _decode_change(path: Path, content: bytes) -> KeyChange:
 
 
 def install(directory: Path) -> KeyChange | None:
-    """Put new keys in place if that is decided; returns the last change."""
+    """Install the new keys if the change is decided. Returns the last change."""
     change = read_change(directory)
     if change is not None and change.decided and change.files:
         for name, content in change.files.items():
@@ -108,20 +108,20 @@ def install(directory: Path) -> KeyChange | None:
 
 
 def reborn(birth: Birth, change: KeyChange | None) -> Birth:
-    """The node with the actor that belongs to its present keys."""
+    """Return the node's identity with the actor that belongs to its current keys."""
     if change is None or (change.cluster, change.name) != (birth.cluster_id, birth.name):
         return birth
     return msgspec.structs.replace(birth, actor=change.actor if change.decided else change.former)
 
 
-def guarding(guard: Guard, change: KeyChange | None) -> Guard:
-    """The same for the guard, whose numbers are those of one actor."""
-    birth = reborn(guard.birth, change)
-    return guard if birth == guard.birth else msgspec.structs.replace(guard, birth=birth, least=0, ceiling=0)
+def guarding(watermark: Guard, change: KeyChange | None) -> Guard:
+    """Return the watermark with the current actor. Its counters belong to one actor, so they are reset if the actor changed."""
+    identity = reborn(watermark.birth, change)
+    return watermark if identity == watermark.birth else msgspec.structs.replace(watermark, birth=identity, least=0, ceiling=0)
 
 
 def _write(path: Path, content: bytes) -> None:
     try:
         atomic_file.write(path, content)
-    except OSError as fault:
-        raise UnavailableError(f"{path}: keys cannot be written: {fault.strerror}", code=KEYS_NOT_WRITTEN) from None
+    except OSError as error:
+        raise UnavailableError(f"{path}: keys cannot be written: {error.strerror}", code=KEYS_NOT_WRITTEN) from None

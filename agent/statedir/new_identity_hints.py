@@ -1,4 +1,4 @@
-"""The commands with which an admin gives a host a new identity, as hints show them."""
+"""Shell commands, for use in hints, with which an admin gives a host a new identity."""
 
 import shlex
 
@@ -7,8 +7,8 @@ from agent.settings.file import NodeSettings
 
 def set_aside(node: NodeSettings) -> str:
     """Return a shell command, in backticks, that stops the agent and moves the node's state and keys into a new directory."""
-    places = shlex.join(str(path) for path in (node.state_dir, node.keys_dir) if path.exists())
-    return f'`systemctl stop pathmesh && mv {places} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
+    directories = shlex.join(str(path) for path in (node.state_dir, node.keys_dir) if path.exists())
+    return f'`systemctl stop pathmesh && mv {directories} "$(mktemp -d ~/pathmesh-old.XXXXXX)"`'
 
 
 def join_again(node: NodeSettings, name: str, *, rename: bool = False) -> str:

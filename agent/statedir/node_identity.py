@@ -1,4 +1,4 @@
-"""What a node is from its first moment on, as its database keeps it."""
+"""The node's identity (name, actor and cluster) and its stored form."""
 
 import msgspec
 
@@ -10,7 +10,7 @@ from store.replica.auth.members import Member
 
 
 class Birth(msgspec.Struct, frozen=True):
-    """What a node is from its first moment on: kept in the database under `node`."""
+    """The identity that a node receives at setup. It is stored in the database under the `meta` key `node`."""
 
     name: str
     actor: bytes
@@ -20,12 +20,12 @@ class Birth(msgspec.Struct, frozen=True):
 
 
 def encode_birth(birth: Birth) -> bytes:
-    """The stored form."""
+    """Encode the identity for storage."""
     return msgspec.msgpack.encode(birth)
 
 
 def not_a_member(settings: Settings) -> UsageError:
-    """The error of a node that was never made."""
+    """Return the error for a node that has not been set up."""
     return UsageError(
         f"{settings.node.state_dir}: this node belongs to no cluster yet",
         code=NOT_A_MEMBER,
@@ -34,10 +34,10 @@ def not_a_member(settings: Settings) -> UsageError:
 
 
 def decode_birth(data: bytes | None, settings: Settings) -> Birth:
-    """Read the stored form; UsageError `not-a-member` if this node was never made."""
+    """Decode a stored identity. Raises UsageError `not-a-member` if there is none."""
     if data is None:
         raise not_a_member(settings)
     try:
         return msgspec.msgpack.decode(data, type=Birth)
-    except msgspec.MsgspecError as fault:
-        raise UnavailableError(f"{settings.node.state_dir / FILE_NAME}: damaged node record: {fault}", code=DATABASE_CORRUPT) from None
+    except msgspec.MsgspecError as error:
+        raise UnavailableError(f"{settings.node.state_dir / FILE_NAME}: damaged node record: {error}", code=DATABASE_CORRUPT) from None

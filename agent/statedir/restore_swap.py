@@ -1,8 +1,9 @@
-"""The second half of a restore: files that wait in the state directory take the place of the node's own.
+"""The second phase of a restore: replace the node's files with the staged files, safely across crashes.
 
-The backup's database is first built in the folder `PREPARING`, without any key. The folder is then renamed to `DECIDED`, and a single
-write adds the keys. That write commits the restore, so an uncommitted restore never leaves keys on the disk. The next process that opens
-the state directory discards an uncommitted restore and finishes a committed one. Every step can be repeated, and the database goes last.
+The backup's database is first built in `RESTORE_PREPARING_DIR`, without any key. That directory is then renamed to `RESTORE_DIR`,
+and a single write adds the keys. That write commits the restore, so an uncommitted restore never leaves keys on the disk. The next
+process that opens the state directory discards an uncommitted restore and finishes a committed one. Every step is idempotent, and
+the database is replaced last.
 """
 
 import os
@@ -34,12 +35,12 @@ _WAL = f"{FILE_NAME}-wal"
 
 
 def key_files(directory: Path) -> dict[str, bytes]:
-    """Those that are there, by name. Raises OSError."""
+    """Return the content of each existing key file by name. Raises OSError."""
     return {name: (directory / name).read_bytes() for name in KEY_FILES if (directory / name).exists()}
 
 
 def put_key_files(directory: Path, files: dict[str, bytes]) -> None:
-    """Make these the only key files there. Raises OSError."""
+    """Write these key files to the directory and remove all other key files. Raises OSError."""
     atomic_file.make_directory(directory, 0o700)
     directory.chmod(0o700)
     for name in set(KEY_FILES) - files.keys():
@@ -62,11 +63,11 @@ def swap(settings: Settings, label: Label, keys: dict[str, bytes]) -> Path | Non
     except KeyboardInterrupt:
         finish(settings)
         raise
-    except OSError as fault:
+    except OSError as error:
         with suppress(OSError):
             if _undo(settings):
-                raise UnavailableError(f"{fault.filename or state}: {fault.strerror}; nothing was changed", code=STATE_DIR) from None
-        raise _unfinished(state, fault) from None
+                raise UnavailableError(f"{error.filename or state}: {error.strerror}; nothing was changed", code=STATE_DIR) from None
+        raise _unfinished(state, error) from None
 
 
 def finish(settings: Settings) -> Path | None:
@@ -76,12 +77,12 @@ def finish(settings: Settings) -> Path | None:
     """
     try:
         return _finish(settings)
-    except OSError as fault:
-        raise _unfinished(settings.node.state_dir, fault) from None
+    except OSError as error:
+        raise _unfinished(settings.node.state_dir, error) from None
 
 
 def finish_if_interrupted(settings: Settings) -> None:
-    """Take the lock and call `finish`, if a restore has left anything in the state directory."""
+    """Take the lock and call `finish_restore`, if a restore has left anything in the state directory."""
     state = settings.node.state_dir
     if any(os.path.lexists(state / name) for name in (DECIDED, PREPARING)):
         with lock_directory(state):
@@ -101,79 +102,83 @@ def _commit(state: Path, label: Label, keys: dict[str, bytes]) -> None:
 
 def _finish(settings: Settings) -> Path | None:
     state = settings.node.state_dir
-    new, kept = state / DECIDED, None
-    keys = _staged_keys(new)
-    if (new / FILE_NAME).exists() and (keys or (new / _KEPT).is_symlink()):
-        kept = _keep(settings)
+    staging, previous_dir = state / DECIDED, None
+    keys = _staged_keys(staging)
+    if (staging / FILE_NAME).exists() and (keys or (staging / _KEPT).is_symlink()):
+        previous_dir = _keep(settings)
         if keys:
             put_key_files(settings.node.keys_dir, keys)
         for part in ("-wal", "-shm"):
             (state / f"{FILE_NAME}{part}").unlink(missing_ok=True)
-        atomic_file.write(state / watermark.FILE_NAME, (new / watermark.FILE_NAME).read_bytes())
-        (new / STAGED_KEYS).unlink(missing_ok=True)
+        atomic_file.write(state / watermark.FILE_NAME, (staging / watermark.FILE_NAME).read_bytes())
+        (staging / STAGED_KEYS).unlink(missing_ok=True)
         reach("restore.half")
-        (new / FILE_NAME).replace(state / FILE_NAME)
+        (staging / FILE_NAME).replace(state / FILE_NAME)
         atomic_file.sync_directory(state)
-        atomic_file.sync_directory(new)
+        atomic_file.sync_directory(staging)
         reach("restore.swapped")
-    for folder in (new, state / PREPARING):
+    for folder in (staging, state / PREPARING):
         if folder.exists():
             shutil.rmtree(folder)
-    return kept
+    return previous_dir
 
 
-def _staged_keys(new: Path) -> dict[str, bytes]:
-    """Return the keys that wait in the folder, if any. Earlier versions staged them as separate files."""
+def _staged_keys(staging: Path) -> dict[str, bytes]:
+    """Return the staged keys, if any. Earlier versions staged them as separate files."""
     try:
-        with (new / STAGED_KEYS).open("rb") as file:
+        with (staging / STAGED_KEYS).open("rb") as file:
             return unpacked(file)[1]
     except (FileNotFoundError, UsageError):
-        return key_files(new / KEYS)
+        return key_files(staging / KEYS)
 
 
 def _keep(settings: Settings) -> Path | None:
-    """By hard links: they need no room, and the database is never missing, without which systemd would not start the agent."""
+    """Save the current files in a `before-restore-N` directory and return it, or None if there are no files.
+
+    The files are hard-linked. This needs no disk space, and the database is never missing, which would stop systemd from starting
+    the agent.
+    """
     state = settings.node.state_dir
     link, building = state / DECIDED / _KEPT, state / DECIDED / _FORMER
     if not link.is_symlink():  # On a second attempt the keys in place may already be those of the backup.
         keys = key_files(settings.node.keys_dir)
-        present = [name for name in (FILE_NAME, _WAL, watermark.FILE_NAME) if (state / name).exists()]
-        kept = next(path for number in count(1) if not (path := state / f"before-restore-{number}").exists())
-        if present or keys:
+        existing = [name for name in (FILE_NAME, _WAL, watermark.FILE_NAME) if (state / name).exists()]
+        previous_dir = next(path for number in count(1) if not (path := state / f"before-restore-{number}").exists())
+        if existing or keys:
             shutil.rmtree(building, ignore_errors=True)
             building.mkdir(0o700)
-            for name in present:
+            for name in existing:
                 (building / name).hardlink_to(state / name)
             put_key_files(building / KEYS, keys)
             atomic_file.sync_directory(building)
-        link.symlink_to(Path("..", kept.name))
+        link.symlink_to(Path("..", previous_dir.name))
         atomic_file.sync_directory(link.parent)
-    kept = state / link.readlink().name
+    previous_dir = state / link.readlink().name
     if building.exists():
-        building.rename(kept)
+        building.rename(previous_dir)
         atomic_file.sync_directory(state)
-    return kept if kept.exists() else None
+    return previous_dir if previous_dir.exists() else None
 
 
 def _undo(settings: Settings) -> bool:
     """Put the former files back and remove the staged ones. Return False if the database has been replaced already."""
     state, keys_dir = settings.node.state_dir, settings.node.keys_dir
-    new, kept = state / DECIDED, None
-    if new.exists() and not (new / FILE_NAME).exists():
+    staging, previous_dir = state / DECIDED, None
+    if staging.exists() and not (staging / FILE_NAME).exists():
         return False
-    if (new / _KEPT).is_symlink() and not (new / _FORMER).exists():
-        kept = state / (new / _KEPT).readlink().name
-        if key_files(keys_dir) != (former := key_files(kept / KEYS)):
+    if (staging / _KEPT).is_symlink() and not (staging / _FORMER).exists():
+        previous_dir = state / (staging / _KEPT).readlink().name
+        if key_files(keys_dir) != (former := key_files(previous_dir / KEYS)):
             put_key_files(keys_dir, former)
         for name in (_WAL, watermark.FILE_NAME):
             (state / name).unlink(missing_ok=True)
-            if (kept / name).exists():
-                (state / name).hardlink_to(kept / name)
+            if (previous_dir / name).exists():
+                (state / name).hardlink_to(previous_dir / name)
         atomic_file.sync_directory(state)
-    if new.exists():
-        new.rename(state / PREPARING)  # This step revokes the commit.
+    if staging.exists():
+        staging.rename(state / PREPARING)  # This step revokes the commit.
         atomic_file.sync_directory(state)
-    for folder in filter(None, (state / PREPARING, kept)):
+    for folder in filter(None, (state / PREPARING, previous_dir)):
         shutil.rmtree(folder, ignore_errors=True)
     return True
 

@@ -1,12 +1,17 @@
-"""The guard file: what a node remembers of itself beside its database, so that an older or lost database is noticed.
+"""The watermark file (`guard` on disk), a record outside the database that reveals an outdated or lost database.
 
-Theory of operation. A dot must never be used for two edits, and a database can go back in time: restored from a backup, rolled back with
-a disk, deleted, damaged. So what must never go back is written to a second file first: who this node is, its boot epoch, and bounds on the
-counter of its own edits. `ceiling` is moved on in blocks, durably, well before a commit needs it; `least` is what was durable then. At
-a clean stop both are exact. At the next start the database's own numbers must lie within; if not, it is not the newest one. Nor is it if it
-lacks edits that this host has had in effect: their clock is here too, because a database that goes back would take its own copy along.
+A dot must never be used for two different edits. However, a database can go back in time: it may be restored from a backup, rolled
+back with its disk, deleted or damaged. The values that must never go backwards are therefore written ahead to a second file: the
+node's identity, its boot epoch, and lower and upper bounds on the counter of its own edits.
 
-What both together cannot show (a whole state directory that was restored) the peers show.
+The upper bound, `ceiling`, is raised durably in blocks, well before a commit needs it. The lower bound, `least`, is the counter
+that was durable at that time. After a clean shutdown both bounds are exact. At the next start, a database whose numbers are outside
+the bounds is not the newest.
+
+A database is also outdated if it is missing edits that this host has applied. The applied clock is stored here as well, because the
+database's own copy would be rolled back with it.
+
+If the whole state directory is restored, the two files agree. Only the peers can reveal that case.
 """
 
 import asyncio
@@ -28,7 +33,7 @@ from store.replica.clocks import ACTOR_BYTES, Vector, dominates, join, meet
 
 FILE_NAME = "guard"
 BLOCK = 64
-"""How many own edits one write of the file makes room for: lower finds older copies sooner, higher costs fewer syncs."""
+"""How many local edits one write of the file reserves. A smaller block detects rollbacks sooner, and a larger one needs fewer syncs."""
 _KIND = "pathmesh-guard-1"
 _MAX_BYTES = 8 * 1024 * 1024
 _Actor = Annotated[bytes, msgspec.Meta(min_length=ACTOR_BYTES, max_length=ACTOR_BYTES)]
@@ -37,12 +42,15 @@ log = structlog.get_logger("guard")
 
 
 class Guard(msgspec.Struct, frozen=True):
-    """What the file holds.
+    """The content of the watermark file.
 
-    `epoch` is that of the last start. `least` and `ceiling` bound the counter of the edits under the identity's actor: that many were
-    durable, and none beyond was ever made. `members` are the active members, this node among them. `restored`: the database was found to
-    be older than this node was, and it has not caught up with its peers since. `applied` is the clock of the configuration that this host
-    last had in effect.
+    - `birth`: the node's identity.
+    - `epoch`: the boot epoch of the last start.
+    - `least`, `ceiling`: bounds on the edit counter of the identity's actor. At least `least` edits were durable, and no edit
+      beyond `ceiling` was ever made.
+    - `members`: the active members, including this node.
+    - `restored`: the database was found to be outdated, and the node has not caught up with its peers since.
+    - `applied`: the clock of the configuration that was last applied on this host.
     """
 
     birth: Birth
@@ -55,28 +63,28 @@ class Guard(msgspec.Struct, frozen=True):
 
     @property
     def others(self) -> tuple[Member, ...]:
-        """The active members but this node."""
+        """The active members other than this node."""
         return tuple(member for member in self.members if member.name != self.birth.name)
 
     def fits(self, epoch: int, clock: Vector) -> bool:
-        """Whether a database with this boot epoch and this clock can be the newest that this node had, or is no older than was found."""
+        """Return whether a database with this epoch and clock may be the newest, or at least has not gone back any further."""
         own = clock.get(self.birth.actor, 0)
         bounds = epoch >= self.epoch and self.least <= own <= self.ceiling
         return bounds and (self.restored or dominates(clock, self.applied))
 
 
 class GuardDamaged(Exception):
-    """The file is there and is no guard file of this version; the text says why."""
+    """The file exists but is not a valid watermark file of this version. The message gives the reason."""
 
 
-def encode_guard(guard: Guard) -> bytes:
-    """The bytes of the file: a name with its version, the content, and its SHA-256."""
-    body = msgspec.msgpack.encode(guard)
+def encode_guard(watermark: Guard) -> bytes:
+    """Encode the file: a versioned format name, the content and the content's SHA-256."""
+    body = msgspec.msgpack.encode(watermark)
     return msgspec.msgpack.encode((_KIND, body, hashlib.sha256(body).digest()))
 
 
 def decode_guard(data: bytes) -> Guard:
-    """Read `encode_guard`'s bytes; GuardDamaged for anything else."""
+    """Decode the output of `encode_watermark`. Raises `WatermarkDamaged` for any other input."""
     try:
         kind, body, checksum = msgspec.msgpack.decode(data, type=tuple[str, bytes, bytes])
         if kind != _KIND:
@@ -84,113 +92,119 @@ def decode_guard(data: bytes) -> Guard:
         if hashlib.sha256(body).digest() != checksum:
             raise GuardDamaged("its checksum is wrong")
         return msgspec.msgpack.decode(body, type=Guard)
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
-        raise GuardDamaged(str(fault)) from None
+    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
+        raise GuardDamaged(str(error)) from None
 
 
 def read_guard(state_dir: Path) -> Guard | None:
-    """The guard in this directory; None if there is none. GuardDamaged if it cannot be used, UnavailableError if it cannot be read."""
+    """Return the watermark in a state directory, or None if there is none.
+
+    Raises `WatermarkDamaged` if the file is invalid, and UnavailableError if it cannot be read.
+    """
     path = state_dir / FILE_NAME
     try:
         with path.open("rb") as file:
             data = file.read(_MAX_BYTES)
     except FileNotFoundError:
         return None
-    except OSError as fault:
-        raise UnavailableError(f"{path}: cannot be read: {fault.strerror}", code=GUARD_UNREADABLE) from None
+    except OSError as error:
+        raise UnavailableError(f"{path}: cannot be read: {error.strerror}", code=GUARD_UNREADABLE) from None
     return decode_guard(data)
 
 
-def write_guard(state_dir: Path, guard: Guard) -> None:
-    """Put the guard in place whole (mode 0600); on the disk when it returns. UnavailableError if not, and then the former one stands."""
+def write_guard(state_dir: Path, watermark: Guard) -> None:
+    """Atomically and durably write the file with mode 0600. On failure, raises UnavailableError and leaves the previous file."""
     path = state_dir / FILE_NAME
     try:
-        durable.write(path, encode_guard(guard))
-    except OSError as fault:
+        durable.write(path, encode_guard(watermark))
+    except OSError as error:
         raise UnavailableError(
-            f"{path}: cannot be written: {fault.strerror}",
+            f"{path}: cannot be written: {error.strerror}",
             code=GUARD_NOT_WRITTEN,
         ) from None
 
 
 class Keeper:
-    """Keeps the file of a running node ahead of its database. Its methods may raise UnavailableError; then nothing was written."""
+    """Keeps the watermark file of a running node ahead of its database.
 
-    def __init__(self, state_dir: Path, guard: Guard) -> None:
-        self.guard = guard
-        self._followed = guard.members
+    Methods may raise UnavailableError, in which case nothing was written.
+    """
+
+    def __init__(self, state_dir: Path, watermark: Guard) -> None:
+        self.guard = watermark
+        self._followed = watermark.members
         self._settled: Vector | None = None
         self._durable = 0
-        """The counter from which room is to be made ahead; 0 if there is enough."""
+        """The durable counter from which to reserve the next block, or 0 if enough counters are reserved."""
         self._state_dir = state_dir
         self._lock = asyncio.Lock()
         self._executor = ThreadPoolExecutor(1, thread_name_prefix="guard")
         self._writing: asyncio.Task[None] | None = None
 
     async def reserve(self, last: int, durable: int = 0) -> None:
-        """Before own edits up to the counter `last` are committed: make room for them. That `durable` ones are, is known."""
+        """Reserve counters up to `last`, before local edits use them. Edits up to `durable` are known to be durable."""
         if last > self.guard.ceiling:
             async with self._lock:
                 if last > self.guard.ceiling:
                     await self._write(least=max(durable, self.guard.least), ceiling=last + BLOCK - 1)
 
     def committed(self, counter: int) -> None:
-        """Own edits up to this counter are durable. Before the room runs out more is made in the background, so that no edit waits."""
+        """Note that local edits up to `counter` are durable. The next block is reserved early in the background, so no edit waits."""
         if self.guard.ceiling - counter < BLOCK // 4:
             self._durable = counter
             self._write_soon()
 
     async def set_epoch(self, epoch: int) -> None:
-        """After the epoch is durable in the database."""
+        """Record a new boot epoch. Call this only after the epoch is durable in the database."""
         await self._change(epoch=epoch)
 
     async def applied(self, clock: Vector) -> None:
-        """The configuration of this clock is in effect on this host."""
+        """Record that the configuration at this clock is in effect on this host."""
         if not dominates(self.guard.applied, clock):
             async with self._lock:
                 await self._write(applied=join(self.guard.applied, clock))
 
     async def lower(self, clock: Vector) -> None:
-        """Nobody waits any more for what was in effect and this clock has not."""
+        """Lower the applied clock, so that the node stops waiting for applied edits that `clock` does not cover."""
         if not dominates(clock, self.guard.applied):
             async with self._lock:
                 await self._write(applied=meet(self.guard.applied, clock))
 
     def settled(self, clock: Vector, known: Callable[[bytes], bool]) -> None:
-        """This node has this clock and has caught up with all members: what its database lacked it has now, or nobody has it.
+        """Clear `restored`, because the node has caught up with all members at `clock`. The file is written in the background.
 
-        Unless a member that this file remembers was never admitted as far as is `known(actor)` now: then that one may have more, and
-        this node goes on waiting. Written soon, in the background.
+        The node has now recovered every lost edit that any member has. The exception is a member in this file for which
+        `is_known(actor)` is false. That member may have more edits, so the node keeps waiting.
         """
         if self.guard.restored and all(known(member.actor) for member in self.guard.others):
             self._settled = dict(clock)
             self._write_soon()
 
     async def give_up(self, clock: Vector) -> None:
-        """Somebody says that what this clock has not is lost: this node waits for nobody any more."""
+        """Accept, at an admin's request, that the edits beyond `clock` are lost. The node stops waiting for its peers."""
         if self.guard.restored or not dominates(clock, self.guard.applied):
             async with self._lock:
                 await self._write(**self._settle(clock))
 
     def follow(self, members: Iterable[Member]) -> None:
-        """Take over the active members, soon and in the background: they are a help for a recovery, not a promise.
+        """Record the active members in the background. The list is a best-effort aid for recovery.
 
-        An older database may know fewer than the guard does; until it has caught up the guard's word stands.
+        An outdated database may know fewer members than this file, so the stored list is kept until the node has caught up.
         """
-        found = tuple(members)
-        if found and (not self.guard.restored or self._settled is not None):
-            self._followed = found
+        active = tuple(members)
+        if active and (not self.guard.restored or self._settled is not None):
+            self._followed = active
             self._write_soon()
 
     async def close(self, counter: int) -> None:
-        """A clean stop: the counter is exact from now on."""
+        """Record the exact counter at a clean shutdown."""
         if self._writing is not None:
             await self._writing
         try:
             if (self.guard.least, self.guard.ceiling) != (counter, counter):
                 await self._change(least=counter, ceiling=counter)
-        except PathmeshError as fault:
-            log.warning("guard not written", why=fault.message)
+        except PathmeshError as error:
+            log.warning("guard not written", why=error.message)
         finally:
             self._executor.shutdown()
 
@@ -210,10 +224,10 @@ class Keeper:
                         least, self._durable = max(self._durable, self.guard.least), 0
                         changes |= {"least": least, "ceiling": max(least + BLOCK, self.guard.ceiling)}
                     await self._write(**changes)
-                    if self._settled is settled:  # not before it is written: else a full disk would make it forget
+                    if self._settled is settled:  # cleared only after the write, so that a full disk does not lose it
                         self._settled = None
-        except PathmeshError as fault:
-            log.warning("guard not written", why=fault.message)
+        except PathmeshError as error:
+            log.warning("guard not written", why=error.message)
         finally:
             self._writing = None
 
@@ -231,6 +245,6 @@ class Keeper:
             await self._write(**changes)
 
     async def _write(self, **changes: object) -> None:
-        guard = msgspec.structs.replace(self.guard, **changes)
-        await asyncio.get_running_loop().run_in_executor(self._executor, write_guard, self._state_dir, guard)
-        self.guard = guard
+        updated = msgspec.structs.replace(self.guard, **changes)
+        await asyncio.get_running_loop().run_in_executor(self._executor, write_guard, self._state_dir, updated)
+        self.guard = updated

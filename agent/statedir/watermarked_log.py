@@ -1,4 +1,4 @@
-"""The database as the runner's log, with the guard file kept ahead of it."""
+"""The runner's durable edit log: a wrapper around the database that keeps the watermark file ahead of it."""
 
 from collections.abc import Awaitable, Iterable
 
@@ -11,16 +11,19 @@ from store.replica.edits import SignedEdit, decode_edit
 
 
 class GuardedLog:
-    """Makes edits durable, and before them the room for them in the guard. UnavailableError from any method: nothing was kept."""
+    """Commits edits to the database after reserving their counters in the watermark file.
 
-    def __init__(self, database: Database, keeper: Keeper, applied: AppliedClock) -> None:
+    Any method may raise UnavailableError, in which case nothing was stored.
+    """
+
+    def __init__(self, database: Database, watermark_file: Keeper, applied: AppliedClock) -> None:
         self._database = database
-        self._keeper = keeper
+        self._keeper = watermark_file
         self._applied = applied
-        self._actor = keeper.guard.birth.actor
+        self._actor = watermark_file.guard.birth.actor
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
-        """Durable when it is done, which says since when (CLOCK_MONOTONIC, ns)."""
+        """Durably commit the edits. The awaitable's result is the time at which they became durable (CLOCK_MONOTONIC, ns)."""
         edits = tuple(batch)
         own = [signed.edit.counter for signed in edits if signed.edit.actor == self._actor]
         return self._commit_own(edits, own) if own else self._database.commit_edits(edits)
@@ -32,7 +35,10 @@ class GuardedLog:
         return durable_at
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
-        """Durable when it returns. A log that is replaced as a whole may hold own edits that this node had lost, and lack others."""
+        """Durably install a checkpoint.
+
+        If `log` is given, it replaces the whole log. It may contain local edits that this node had lost, and may omit other edits.
+        """
         if log is None:
             await self._database.rebase(base, gone)
             return
@@ -43,13 +49,13 @@ class GuardedLog:
             await self._database.rebase(base, gone, log)
 
     async def set_epoch(self, epoch: int) -> None:
-        """Durable when it returns: first in the database, for a guard that is ahead of it means an older database."""
+        """Durably record the epoch. The database is written first, because a watermark that is ahead implies an outdated database."""
         await self._database.put_meta({"epoch": epoch.to_bytes(8, "big")})
         await self._keeper.set_epoch(epoch)
 
 
 def _clock(base: bytes, log: Iterable[bytes]) -> Vector:
-    """The clock of a base and the edits on it."""
+    """Return the clock of a checkpoint together with the edits that follow it."""
     clock = dict(decode_base(base).clock)
     for raw in log:
         dot = decode_edit(raw).dot
