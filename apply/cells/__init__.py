@@ -1,1 +1,1 @@
-"""What the cells of each kind tell, as types."""
+"""The typed `detail` and `measures` of each kind of health cell. A cell is the health of one resource on one node."""

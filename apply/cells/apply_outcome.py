@@ -1,4 +1,4 @@
-"""What the last reconcile of this host came to, and how it is told to other nodes."""
+"""The outcome of this host's last reconcile, and the health cell that reports it to the other nodes."""
 
 import enum
 from collections.abc import Iterable, Mapping, Sequence
@@ -18,26 +18,27 @@ from store.replica.clocks import Vector
 
 APPLY_ID = "config"
 BEHIND_SECONDS = 60.0
-"""So long a host may take to what is wanted, before somebody should look."""
+"""How long an apply may stay pending before the host is reported as behind."""
 PASSING_SECONDS = 20.0
 PASSING_TRIES = 3
-"""So long, and so many applies, multipathd may take to make the map of a LUN that was just allowed, before that is a fault."""
+"""How many seconds and applies multipathd may take to create the map of a newly allowed LUN before that counts as an error."""
 
 
 class ApplyState(enum.StrEnum):
-    """Where this host stands against the wanted configuration."""
+    """The state of this host relative to the desired configuration."""
 
     IN_SYNC = "in-sync"
     PENDING = "pending"
     FAILED = "failed"
-    TEARDOWN = "teardown"  # everything of ours is to go, and something may not go yet
-    NOT_APPLICABLE = "not-applicable"  # no multipath-tools here, and nothing here needs them
+    TEARDOWN = "teardown"  # everything managed by Pathmesh must be removed, but some of it cannot be removed yet
+    NOT_APPLICABLE = "not-applicable"  # multipath-tools is not installed, and this host does not need it
 
 
 class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One fault or note. `since` is in unix seconds; `count` is in how many failed reconciles in a row it was met.
+    """One error or note from a reconcile.
 
-    `wwid` is the LUN that it is about, empty if it is about none or about several.
+    `since` is the time of its first occurrence, in unix seconds. `count` is the number of consecutive failed reconciles in which it
+    occurred. `wwid` is the affected LUN, or empty if there is none or more than one.
     """
 
     code: Code
@@ -51,11 +52,14 @@ class ApplyError(msgspec.Struct, frozen=True, omit_defaults=True):
 class ApplyOutcome(msgspec.Struct, frozen=True):
     """The result of one reconcile.
 
-    `desired` and `applied` are digests, `applied` that of the last verified state; `at` is when it was verified (unix seconds, 0 = never).
-    `notes` are worth knowing and are no faults. `added` and `removed` are the allow-list lines that this reconcile changed. `since` is when
-    this state began (unix seconds), whatever was wanted meanwhile. `applied_clock` is the clock of the configuration that was last in
-    effect, by actor in hex. `differing` are maps of the configuration, by WWID, that do something else than it says. `keeps_names` is False
-    of outcomes by the first released version, which refused what would rename maps that are not configured.
+    `desired` and `applied` are the digests of the desired and of the last verified configuration. `at` is the time of that
+    verification (unix seconds, 0 = never). `since` is when the current `state` began (unix seconds), even if the desired
+    configuration changed later. `applied_clock` is the vector clock of the configuration that was last in effect, keyed by actor in
+    hex.
+
+    `notes` are informational and are not errors. `added` and `removed` are the allow-list lines that this reconcile changed.
+    `differing` has the WWIDs of configured maps that do not match their configuration. `keeps_names` is False in outcomes of the
+    first released version, which refused changes that would rename unconfigured maps.
     """
 
     state: ApplyState
@@ -74,25 +78,25 @@ class ApplyOutcome(msgspec.Struct, frozen=True):
 
 
 def told_clock(clock: Vector) -> Mapping[str, int]:
-    """The clock as the cell carries it; empty if it has more actors than a cell should."""
+    """Return the vector clock in the cell's format, or an empty mapping if it has too many actors for a cell."""
     return {actor.hex(): counter for actor, counter in sorted(clock.items())} if len(clock) <= limit("applied_clock") else {}
 
 
 def awaiting(outcome: ApplyOutcome, desired: str, now: float) -> ApplyOutcome:
-    """The outcome once something newer is to be applied: pending, since now (unix seconds) or since it has been."""
+    """Return the outcome as pending for a newer configuration. It is pending since `now` (unix seconds), unless it already was."""
     since = outcome.since if outcome.state is ApplyState.PENDING else now
     return msgspec.structs.replace(outcome, state=ApplyState.PENDING, desired=desired, since=since)
 
 
-def carry_on(found: Sequence[ApplyError], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
-    """The same faults with the time they were first met and, if `counted`, how often; a fault is the same if code and message are.
+def carry_on(errors: Sequence[ApplyError], before: Iterable[ApplyError], now: float, *, counted: bool) -> tuple[ApplyError, ...]:
+    """Return the errors with the time of their first occurrence and, if `counted`, an incremented count.
 
-    One that says nothing of what to do gets what the table of codes advises.
+    An error continues an earlier one if code and message are equal. An error without a hint gets the hint from the table of codes.
     """
-    known = {(error.code, error.message): error for error in before}
+    previous = {(error.code, error.message): error for error in before}
     result = []
-    for error in dict.fromkeys(found):
-        old = known.get((error.code, error.message))
+    for error in dict.fromkeys(errors):
+        old = previous.get((error.code, error.message))
         since, count = (now, 1) if old is None else (old.since, old.count + counted)
         result.append(msgspec.structs.replace(error, hint=error.hint or advice(error.code), since=since, count=count))
     return tuple(result)
@@ -112,7 +116,7 @@ def _passes_yet(error: ApplyError, now: float) -> bool:
 
 
 def told_outcome(outcome: ApplyOutcome) -> ApplyDetail:
-    """The outcome as it is told."""
+    """Convert the outcome to the detail that its cell reports."""
     return ApplyDetail(
         state=outcome.state.value,
         desired=outcome.desired,
@@ -125,12 +129,12 @@ def told_outcome(outcome: ApplyOutcome) -> ApplyDetail:
 
 
 def ages(outcome: ApplyOutcome) -> bool:
-    """Whether time alone may change its cell."""
+    """Return whether the outcome's cell can change through the passage of time alone."""
     return bool(outcome.errors) or outcome.state is ApplyState.PENDING
 
 
 def apply_cell(outcome: ApplyOutcome, wall: float) -> Cell:
-    """The cell that tells every node how this one fares. `wall` is now (unix seconds)."""
+    """Build the cell that reports this node's apply state. `wall` is the current time in unix seconds."""
     outcome = _without_passing(outcome, wall)
     reasons = tuple(dict.fromkeys(error.code for error in outcome.errors))
     state = _CELL_STATES[outcome.state]
@@ -140,14 +144,14 @@ def apply_cell(outcome: ApplyOutcome, wall: float) -> Cell:
 
 
 def _without_passing(outcome: ApplyOutcome, now: float) -> ApplyOutcome:
-    """A LUN that was just allowed may have its map in a moment: until then nothing has failed, and it is a note."""
-    passing = [error for error in outcome.errors if error.code == WWID_CREATE_FAILED and _passes_yet(error, now)]
-    if not passing:
+    """Downgrade recent failures to create a map to notes, because a newly allowed LUN may get its map in a moment."""
+    transient = [error for error in outcome.errors if error.code == WWID_CREATE_FAILED and _passes_yet(error, now)]
+    if not transient:
         return outcome
-    errors = tuple(error for error in outcome.errors if error not in passing)
-    waits = outcome.state is ApplyState.FAILED and not any(matters(error.code) for error in errors)
-    state = ApplyState.PENDING if waits else outcome.state
-    return msgspec.structs.replace(outcome, state=state, errors=errors, notes=(*outcome.notes, *passing))
+    errors = tuple(error for error in outcome.errors if error not in transient)
+    is_pending = outcome.state is ApplyState.FAILED and not any(matters(error.code) for error in errors)
+    state = ApplyState.PENDING if is_pending else outcome.state
+    return msgspec.structs.replace(outcome, state=state, errors=errors, notes=(*outcome.notes, *transient))
 
 
 def _told(error: ApplyError) -> ToldFault:

@@ -1,4 +1,4 @@
-"""What a node tells of its last apply. Times are ISO 8601 in UTC."""
+"""The detail of the cell that reports a node's last apply. Times are ISO 8601 in UTC."""
 
 from collections.abc import Mapping, Sequence
 
@@ -7,11 +7,11 @@ from msgspec import UNSET, UnsetType
 from store.health.detail import Detail
 
 APPLIED_CLOCK = "applied_clock"
-"""The name of the field that is for the nodes alone: it is shown to nobody."""
+"""The name of a field that only nodes use. It is never shown to users."""
 
 
 class ToldFault(Detail, frozen=True):
-    """One fault or note: since when, and in how many failed applies in a row, it was met; `wwid` is the LUN that it is about."""
+    """One error or note: its first occurrence, the number of consecutive failed applies that had it, and the affected LUN."""
 
     code: str = ""
     message: str = ""
@@ -22,7 +22,7 @@ class ToldFault(Detail, frozen=True):
 
 
 class ApplyDetail(Detail, frozen=True):
-    """How this host stands against the wanted configuration (see `apply.cells.apply_outcome.ApplyOutcome`)."""
+    """The state of a host relative to the desired configuration (see `apply.cells.apply_outcome.ApplyOutcome`)."""
 
     state: str = "pending"
     desired: str = ""
@@ -31,4 +31,4 @@ class ApplyDetail(Detail, frozen=True):
     errors: Sequence[ToldFault] = []
     notes: Sequence[ToldFault] = []
     applied_clock: Mapping[str, int] | UnsetType = UNSET
-    """Up to which edits this host has applied, by actor in hex."""
+    """The vector clock of the edits that this host has applied, keyed by actor in hex."""

@@ -1,4 +1,4 @@
-"""What a node tells of a multipath map. Its paths are named by the texts of their identities (`apply.host.path_identity`)."""
+"""The detail and measures of a multipath map's cell. Paths are named by their identities (`apply.host.path_identity`)."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Annotated, Any, TypedDict
@@ -13,7 +13,7 @@ from store.health.detail import WHOLE, Detail, read
 
 
 class PathCounts(TypedDict):
-    """How many paths there are, by class; `visible` are all of them, `expected` is None where there is no expectation."""
+    """The number of paths in each class. `visible` is the total, and `expected` is None if no number is expected."""
 
     usable: int
     active: int
@@ -26,14 +26,14 @@ class PathCounts(TypedDict):
 
 
 def no_paths() -> PathCounts:
-    """The counts where nothing is known."""
+    """Return the counts of a map whose paths are unknown."""
     return PathCounts(usable=0, active=0, standby=0, marginal=0, failed=0, visible=0, expected=None, expected_source="none")
 
 
 class ListedPath(Detail, frozen=True):
-    """One path: its class (see `apply.health.classify`), the number of its path group, and the daemon's own words for its states.
+    """One path: its class (see `apply.health.classify`), its path group number, and its raw states from multipathd.
 
-    What it says of the disk at its end is told where the paths of its map do not say the same.
+    The fields that describe the disk are set only if the paths of the map disagree on them.
     """
 
     id: str = ""
@@ -49,7 +49,7 @@ class ListedPath(Detail, frozen=True):
 
 
 class ToldAcceptance(Detail, frozen=True):
-    """The acceptance in force: the edit that says so, who wrote it and why, until when (unix seconds, 0 = for ever)."""
+    """The active acceptance: its edit, author, reason and expiry (unix seconds, 0 = never)."""
 
     id: str = ""
     by: str = ""
@@ -59,17 +59,17 @@ class ToldAcceptance(Detail, frozen=True):
 
 
 class LastMap(LastKnown, frozen=True):
-    """What was known last of a map that reads unknown."""
+    """The last known state of a map whose state is now unknown."""
 
     flags: Sequence[Code] = []
     baseline: Sequence[str] = []
 
 
 class MapDetail(Detail, frozen=True):
-    """A map, there or missing. What a native NVMe subsystem tells of its paths has the same form, and is read as this too.
+    """An existing or missing map. The paths of a native NVMe subsystem have the same form and are also read with this type.
 
-    `serials`, `vendors`, `products`, `path_sizes` (bytes, rounded as multipathd prints them) and `lun_numbers` are what its paths say of
-    the disk at their ends: every value that one of them tells, so one of each if they lead to one disk.
+    `serials`, `vendors`, `products`, `path_sizes` (bytes, rounded as multipathd prints them) and `lun_numbers` contain every value
+    that a path reports about its disk. Each has a single value if all paths lead to the same disk.
     """
 
     alias: str | None = None
@@ -99,7 +99,7 @@ class MapDetail(Detail, frozen=True):
     baseline: Sequence[str] = []
     """The paths that were learned or accepted."""
     priority: int | UnsetType = UNSET
-    """The highest priority that multipathd is known to have given a path of it that serves I/O."""
+    """The highest priority that multipathd is known to have given to a path of this map that serves I/O."""
     read_only: bool | UnsetType = UNSET
     """Whether the map is write-protected; UNSET if multipathd or an older version does not report it."""
     better_group: int | UnsetType = UNSET
@@ -108,19 +108,19 @@ class MapDetail(Detail, frozen=True):
     """The device names of this LUN's paths that exist on the host and that multipathd has not added to the map."""
     acked: ToldAcceptance | None = None
     health: str | UnsetType = UNSET
-    """The state that a map would have that is `unexpected`."""
+    """For a map in the state `unexpected`, the state that it would otherwise have."""
     last: LastMap | UnsetType = UNSET
     used_by: Annotated[Sequence[str], WHOLE] | UnsetType = UNSET
-    """What uses the map on its node; UNSET if that is not known, which is not the same as nothing."""
+    """The users of the map on its node. UNSET means unknown, whereas an empty list means unused."""
 
 
 class UnknownMap(Detail, frozen=True):
-    """What is told of a map while nothing is known of it; `last` is what was told when something was."""
+    """The detail of a map whose state is unknown. `last` is the last detail that was reported while it was known."""
 
     alias: str | None = None
     allowed: bool = False
     answered: float | UnsetType = UNSET
-    """When multipathd last told of its maps (unix seconds)."""
+    """When multipathd last listed its maps (unix seconds)."""
     last: Mapping[str, Any] | UnsetType = UNSET
     flags: Sequence[Code] | UnsetType = UNSET
     serials: Sequence[str] | UnsetType = UNSET
@@ -129,7 +129,7 @@ class UnknownMap(Detail, frozen=True):
 
 
 class MapMeasures(Detail, frozen=True):
-    """What changes without meaning anything: counters, countdowns, numbers that the kernel gives anew at each boot."""
+    """Volatile values that do not affect health: counters, countdowns, and numbers that the kernel reassigns at each boot."""
 
     sysfs: str = ""
     devs: Mapping[str, str] = {}
@@ -144,7 +144,7 @@ class MapMeasures(Detail, frozen=True):
 
 
 def listed_paths(detail: Mapping[str, Any]) -> Iterator[tuple[ListedPath, Mapping[str, Any]]]:
-    """Each path as it is read, and with all that its node told of it, which is shown as it is."""
+    """Yield each path both parsed and raw. The raw form has every field that its node reported, and is shown unchanged."""
     listed = detail.get("path_list")
     for path in listed if isinstance(listed, list | tuple) else ():
         if isinstance(path, Mapping):
@@ -152,7 +152,7 @@ def listed_paths(detail: Mapping[str, Any]) -> Iterator[tuple[ListedPath, Mappin
 
 
 def with_uses(cell: Cell, uses: Sequence[str]) -> Cell:
-    """A map's cell that tells what uses the map; that it carries a copy of another LUN's volume group is a flag too."""
+    """Return a map's cell with the map's users added. Also flag a map that contains a copy of another LUN's volume group."""
     detail = {**cell.detail, "used_by": list(uses)}
     if any(use.startswith("copy:") for use in uses):
         detail["flags"] = [*detail.get("flags", ()), COPIED_LUN]

@@ -1,4 +1,4 @@
-"""What a node tells of itself: its multipath-tools, and what it sees that nobody configured."""
+"""The detail of the cells that describe a node itself: its multipath-tools and the unconfigured LUNs that it sees."""
 
 from collections.abc import Sequence
 
@@ -8,9 +8,10 @@ from store.health.detail import Detail
 
 
 class VisibleLun(Detail, frozen=True):
-    """A LUN that the daemon sees and nobody configured; `paths` is their number. `local`: it is a disk of the node alone.
+    """An unconfigured LUN that multipathd sees.
 
-    `devs` are the device names of the paths, with blanks between.
+    `paths` is the number of its paths, and `devs` has their device names, separated by spaces. `local` marks a disk that only this
+    node has.
     """
 
     wwid: str = ""
@@ -23,32 +24,32 @@ class VisibleLun(Detail, frozen=True):
 
 
 class MoreLuns(Detail, frozen=True):
-    """Further LUNs of the kind, which the facts have no room for."""
+    """Unconfigured LUNs that do not fit into `NodeFacts`."""
 
     visible: Sequence[VisibleLun] = []
 
 
 class NodeFacts(Detail, frozen=True):
-    """The facts. `daemon` is a state of `apply.multipathd.facts.DaemonFacts`; `notes` are codes or sentences."""
+    """The facts about one node. `daemon` is a state of `apply.multipathd.facts.DaemonFacts`. `notes` are codes or sentences."""
 
     tools_version: str | None = None
     daemon: str = "unknown"
     notes: Sequence[str] = []
     visible: Sequence[VisibleLun] = []
     answered: float | UnsetType = UNSET
-    """When multipathd last told of its maps (unix seconds); told only while it does not."""
+    """When multipathd last listed its maps (unix seconds). Reported only while it does not respond."""
     level: int | UnsetType = UNSET
-    """The highest feature level that the agent speaks."""
+    """The highest feature level that the agent supports."""
     version: str | UnsetType = UNSET
     """The agent's version."""
     asks_for_paths: bool | UnsetType = UNSET
-    """Whether the node lost what it had learned of its paths, and asks the others for it."""
+    """Whether the node has lost its path baselines and requests them from its peers."""
     initiators: Sequence[str] | UnsetType = UNSET
-    """The names by which it is logged in to iSCSI targets; UNSET if it is to none."""
+    """The initiator names with which the node is logged in to iSCSI targets, or UNSET if it has no session."""
 
 
 class DaemonMeasures(Detail, frozen=True):
-    """What changes without meaning anything."""
+    """Volatile values of multipathd that do not affect health."""
 
     pid: int = 0
     doing: str = ""

@@ -1,4 +1,7 @@
-"""What a node tells of a native NVMe subsystem; of its paths in the form of `apply.cells.multipath_map`, as which it is read."""
+"""The detail and measures of a native NVMe subsystem's cell.
+
+The path fields have the same form as in `apply.cells.multipath_map`, and are read with the types of that module.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -11,7 +14,7 @@ from store.health.detail import Detail
 
 
 class ListedController(Detail, frozen=True):
-    """One connection: its class as a path, and the kernel's own word for its state."""
+    """One controller: its path class and its raw state from the kernel."""
 
     id: str = ""
     cls: str = msgspec.field(name="class", default="")
@@ -20,7 +23,7 @@ class ListedController(Detail, frozen=True):
 
 
 class ListedNamespace(Detail, frozen=True):
-    """One namespace: `paths` holds its ANA state by the identity of each connection."""
+    """One namespace. `paths` maps the identity of each controller to the namespace's ANA state on it."""
 
     nsid: int = 0
     wwid: str = ""
@@ -39,7 +42,7 @@ class LostNamespace(Detail, frozen=True):
 
 
 class SubsystemDetail(Detail, frozen=True):
-    """A subsystem. If it is gone, it has no `namespaces`, only `lost_namespaces`. The lists are cut, the counts are not."""
+    """One subsystem. If it is gone, it has only `lost_namespaces`. The lists may be truncated, but the counts are complete."""
 
     alias: str | None = None
     vendor: str = ""
@@ -62,7 +65,7 @@ class SubsystemDetail(Detail, frozen=True):
 
 
 class SubsystemMeasures(Detail, frozen=True):
-    """What changes without meaning anything; `devs` as of a map."""
+    """Volatile values that do not affect health. `devs` has the device name of each controller."""
 
     firmware: str = ""
     devs: Mapping[str, str] = {}

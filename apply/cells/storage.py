@@ -1,4 +1,4 @@
-"""What a node tells of a storage: of its volume group, or of its iSCSI sessions."""
+"""The detail and measures of a storage's cell, which describes a volume group or a set of iSCSI sessions."""
 
 from collections.abc import Mapping, Sequence
 
@@ -7,16 +7,16 @@ from store.health.detail import Detail
 
 
 class StorageDetail(Detail, frozen=True):
-    """A storage of which nothing is known but its type."""
+    """A storage of which only the type is known."""
 
     type: str = ""
 
 
 class GroupName(StorageDetail, frozen=True):
-    """An `lvm` storage whose volume group is not there, or was not looked for.
+    """An `lvm` storage whose volume group is missing or was not checked.
 
-    `luns` are the WWIDs that a reason is about: where LVM should find the group, or what carries a copy of it. `elsewhere` are nodes that
-    have the group. `aliases` are those of the LUNs that are told.
+    `luns` are the WWIDs that a reason refers to: the LUNs on which LVM should find the volume group, or those that contain a copy
+    of it. `elsewhere` lists the nodes that have the volume group. `aliases` has the aliases of the reported LUNs.
     """
 
     vg: str = ""
@@ -26,9 +26,10 @@ class GroupName(StorageDetail, frozen=True):
 
 
 class GroupDetail(GroupName, frozen=True):
-    """An `lvm` storage with its volume group; `on` are the WWIDs, or else the device names, of what it is on.
+    """An `lvm` storage with its volume group.
 
-    `names` are the logical volumes that are active. `flags` are codes that somebody should know, and that worsen nothing.
+    `on` lists the underlying devices by WWID, or else by device name. `names` are the active logical volumes. `flags` are
+    informational codes that do not affect the state.
     """
 
     size_bytes: int = 0
@@ -41,14 +42,14 @@ class GroupDetail(GroupName, frozen=True):
 
 
 class GroupMeasures(Detail, frozen=True):
-    """How many logical volumes there are."""
+    """The number of logical volumes in a volume group."""
 
     volumes: int = 0
     active_volumes: int = 0
 
 
 class ToldComplaint(Detail, frozen=True):
-    """Why a login failed."""
+    """The reason for a failed iSCSI login."""
 
     code: str = ""
     message: str = ""
@@ -56,7 +57,7 @@ class ToldComplaint(Detail, frozen=True):
 
 
 class SessionsDetail(StorageDetail, frozen=True):
-    """An `iscsi` storage: how many sessions are there, and the portals to which one is missing. `flags` are as those of a group."""
+    """An `iscsi` storage: the number of sessions, and the portals that lack one. `flags` do not affect the state."""
 
     sessions: int = 0
     expected: int = 0
@@ -66,13 +67,13 @@ class SessionsDetail(StorageDetail, frozen=True):
 
 
 PROXMOX_PREFIX = "proxmox:"
-"""Stands before the id of a storage that Proxmox VE has, and nobody configured here: no storage of ours can be named so."""
+"""The id prefix of a Proxmox VE storage that is not configured in Pathmesh. No managed storage can have such a name."""
 
 
 class ProxmoxFound(Detail, frozen=True):
-    """One of Proxmox VE's storages that a node should have: its type, and the LUNs that it is on.
+    """A Proxmox VE storage that a node should have: its type and its underlying LUNs.
 
-    `nodes` are the host names that it is for, in lower case; None = it is for all of Proxmox VE's nodes. If the storage is not
+    `nodes` are the lower-case names of the hosts that should have it, or None for all Proxmox VE nodes. If the storage is not
     shared, at most the reporting host is listed, because the others have LUNs of their own.
     """
 
@@ -88,6 +89,6 @@ class ProxmoxStorages(Detail, frozen=True):
 
 
 class FoundGroups(Detail, frozen=True):
-    """The names of the volume groups that stand on LUNs here, by WWID."""
+    """The names of the volume groups on this node's LUNs, by WWID."""
 
     groups: Mapping[str, Sequence[str]] = {}
