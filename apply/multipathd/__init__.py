@@ -1,1 +1,1 @@
-"""The daemon: asked, told, and understood."""
+"""Communication with multipathd: the socket client, control commands, and parsers for its replies."""

@@ -1,17 +1,17 @@
-"""The client of multipathd's local socket: open, ask, close.
+"""The client for multipathd's local control socket.
 
-The wire protocol is that of multipath-tools (libmpathcmd): a native size_t with the length, the terminating NUL included, then the text;
-the answer has the same form. Only questions that follow each other at once share a connection, as those of `multipathd -k` do;
-nothing stays open, so this client can never use up the daemon's connections.
+The wire protocol is that of multipath-tools (libmpathcmd). A command is a native size_t with the length, including the terminating
+NUL, followed by the text. A reply has the same form. Only back-to-back commands share a connection, as with `multipathd -k`. No
+connection stays open, so this client cannot exhaust the daemon's connections.
 
-    MultipathdError             code, message and hint are ready to be shown as the node's error
-    ├── NotInstalled            the socket refuses and the program is absent
-    ├── DaemonDown              the socket refuses or is another user's, the program is there
-    │   └── DaemonStopped       it would not refuse, but start the daemon
-    ├── DaemonTimeout           no answer in time, or the daemon says that it was too busy
-    ├── DaemonGarbage           an answer that breaks the protocol
-    ├── PermissionDenied        the daemon answers root only
-    └── CommandFailed           the daemon understood and answered `fail`
+    MultipathdError             code, message and hint can be shown as the node's error
+    ├── NotInstalled            the connection is refused and the program is absent
+    ├── DaemonDown              the program exists, but the connection is refused or another user listens
+    │   └── DaemonStopped       connecting would start the daemon through socket activation
+    ├── DaemonTimeout           no reply in time, or the daemon replies that it was too busy
+    ├── MalformedReply          the reply violates the protocol
+    ├── PermissionDenied        the daemon only serves root
+    └── CommandFailed           the daemon understood the command and replied `fail`
 """
 
 import asyncio
@@ -28,23 +28,23 @@ from store.errors import UnavailableError, UsageError
 
 _LENGTH = struct.Struct("@N")
 MAX_COMMAND_BYTES = 511
-"""Without the NUL; multipathd closes the connection without a word on anything longer (MAX_CMD_LEN 512)."""
+"""The longest command, without the NUL. multipathd silently closes the connection on a longer one (MAX_CMD_LEN 512)."""
 MAX_REPLY_BYTES = 32 * 1024 * 1024
-"""multipathd's own limit (MAX_REPLY_LEN); 1,024 maps of 16 paths are about 10 MiB."""
+"""multipathd's own limit (MAX_REPLY_LEN). 1,024 maps of 16 paths take about 10 MiB."""
 ANSWER_SECONDS = 1.0
-"""For the daemon's word that it is too busy to come through."""
+"""The extra time allowed for the daemon's own timeout reply to arrive."""
 _WORDS = 4096
-"""No refusal has more characters."""
+"""The number of characters searched for an error reply. No error reply is longer."""
 PIECE_BYTES = 64 * 1024
-"""A longer answer is compared with the one before while it comes: fresh memory for megabytes costs more than reading them."""
+"""A long reply is compared with the previous one in chunks of this size, because allocating megabytes costs more than reading them."""
 KEPT_ANSWERS = 4
-"""The maps, their sizes, the paths and the configuration; their readers hold these texts anyway."""
+"""The number of long replies cached: maps, sizes, paths and configuration. Their parsers retain these texts anyway."""
 TRIES = 2
-"""How often a question is asked that nobody answered in time."""
+"""The total number of attempts for a command that times out."""
 
 
 class MultipathdError(UnavailableError):
-    """multipathd cannot be asked, or refused; `code` is the node's error code."""
+    """multipathd is unreachable or refused a command. `code` is the node's error code."""
 
     default_code: ClassVar[Code] = DAEMON_DOWN
 
@@ -53,19 +53,19 @@ class MultipathdError(UnavailableError):
 
 
 class NotInstalled(MultipathdError):
-    """There is neither a daemon nor its program on this node."""
+    """Neither the daemon nor its program exists on this node."""
 
     default_code = NOT_INSTALLED
 
 
 class DaemonDown(MultipathdError):
-    """The program is there, but nobody answers on the socket."""
+    """The program is installed, but the daemon does not listen on the socket."""
 
     default_code = DAEMON_DOWN
 
 
 class DaemonStopped(DaemonDown):
-    """The daemon does not run, and connecting would start it: that is left to whoever stopped it."""
+    """The daemon is stopped, and connecting would start it. Restarting it is left to the admin who stopped it."""
 
 
 class DaemonTimeout(MultipathdError):
@@ -75,7 +75,7 @@ class DaemonTimeout(MultipathdError):
 
 
 class DaemonGarbage(MultipathdError):
-    """The answer breaks the protocol."""
+    """The reply violates the protocol."""
 
     default_code = DAEMON_GARBAGE
 
@@ -93,16 +93,18 @@ class CommandFailed(MultipathdError):
 
 
 def socket_address(socket: str) -> str:
-    """The address that the kernel wants: a leading `@` names an abstract socket."""
+    """Convert a socket name to the kernel's address format. A leading `@` denotes an abstract socket."""
     return "\0" + socket[1:] if socket.startswith("@") else socket
 
 
 class MultipathdClient:
-    """Asks one multipathd.
+    """Sends commands to one multipathd.
 
-    `socket` is a path, or `@name` for an abstract socket. `program` tells an absent package from a stopped daemon.
-    `timeout` is in seconds and covers one try of one question, from connecting to the last byte. `busy_for` gives the seconds after which
-    the daemon itself says that it is too busy, 0 if nobody has set them: its word is waited for, however short `timeout` is.
+    `socket` is a path, or `@name` for an abstract socket. `program` is used to distinguish a missing package from a stopped daemon.
+    `timeout` is in seconds and covers one attempt of one command, from connecting to the last byte.
+
+    `daemon_timeout` returns the seconds after which the daemon itself replies that it is too busy, or 0 if that is not configured.
+    The client waits for this reply even if `timeout` is shorter.
     """
 
     def __init__(self, socket: str, program: Path, timeout: float = 5.0, *, busy_for: Callable[[], float] = lambda: 0.0) -> None:
@@ -115,35 +117,35 @@ class MultipathdClient:
 
     @property
     def timeout(self) -> float:
-        """How long one try may take now, in seconds."""
+        """The current time limit for one attempt, in seconds."""
         busy = self._busy_for()
         return max(self._timeout, busy + ANSWER_SECONDS) if busy else self._timeout
 
     async def ask(self, command: str) -> str:
-        """The daemon's answer to `command`, decoded with replacement characters where it is not UTF-8.
+        """Send `command` and return the reply, with invalid UTF-8 replaced. Raises MultipathdError.
 
-        Raises a MultipathdError. A question that times out or breaks off is asked once more; that is safe for `reconfigure` too, which
-        only sets a flag. So is a refused list: the daemon answers one with `fail` when it finds that a map was removed behind its back. The
-        help text, with which the daemon answers an unknown command, is an answer like any other.
+        A command that times out or loses its connection is retried once. This is also safe for `reconfigure`, which only sets a
+        flag. A `show` command that is answered with `fail` is retried too, because the daemon replies so when it notices that a map
+        was removed externally. The help text that the daemon returns for an unknown command is an ordinary reply.
         """
         with self.conversation(patient=True) as conversation:
             return await conversation.ask(command)
 
     def conversation(self, *, patient: bool = False) -> "Conversation":
-        """For questions that follow each other at once.
+        """Return a context manager for sending several commands back to back.
 
-        Unless it is `patient`, both tries of each share one `timeout`: a poll, which looks again in a moment, need not wait longer.
+        Both attempts of a command share one `timeout` unless `patient` is set. A poll is repeated soon, so it need not wait longer.
         """
         return Conversation(self, self._listener, self._answers, patient=patient)
 
 
 class Conversation:
-    """Questions, one after the other, on a connection that ends with the `with`, or with the first that goes wrong."""
+    """A sequence of commands on one connection, which is closed when the `with` block ends or a command fails."""
 
-    def __init__(self, client: MultipathdClient, listener: Listener, answers: dict[bytes, str], *, patient: bool) -> None:
+    def __init__(self, client: MultipathdClient, listener: Listener, reply_cache: dict[bytes, str], *, patient: bool) -> None:
         self._socket, self._program, self._timeout = client.socket, client.program, client.timeout
         self._listener = listener
-        self._answers = answers
+        self._answers = reply_cache
         self._patient = patient
         self._loop = asyncio.get_running_loop()
         self._connection: Connection | None = None
@@ -155,7 +157,7 @@ class Conversation:
         self._hang_up()
 
     async def ask(self, command: str) -> str:
-        """As `MultipathdClient.ask`."""
+        """Send a command and return the reply. See `MultipathdClient.ask`."""
         request = command.encode()
         if len(request) > MAX_COMMAND_BYTES or b"\0" in request:
             raise UsageError(f"multipathd command is longer than {MAX_COMMAND_BYTES} bytes or has a NUL: {command[:60]!r}…")
@@ -187,7 +189,7 @@ class Conversation:
             self._keep(request, text)
             return _checked(command, text)
         except BaseException:
-            self._hang_up()  # a late answer must not be taken for that to the next question
+            self._hang_up()  # a late reply must not be mistaken for the reply to the next command
             raise
 
     async def _connect(self, deadline: float) -> Connection:
@@ -210,6 +212,7 @@ class Conversation:
             self._connection = None
 
     def _keep(self, request: bytes, text: str) -> None:
+        """Cache a long ASCII reply, evicting the least recently used one."""
         self._answers.pop(request, None)
         if len(text) > PIECE_BYTES and text.isascii():
             self._answers[request] = text
@@ -223,33 +226,36 @@ class Conversation:
 
 
 async def _converse(connection: Connection, request: bytes, known: str, deadline: float) -> str:
-    """The text before the answer's first NUL, as the tools' own client reads it: `known` itself, which is ASCII, if it is the same."""
+    """Send a request and return the reply up to its first NUL, as libmpathcmd does.
+
+    If the reply equals `cached`, which must be ASCII, that same object is returned.
+    """
     connection.send(_LENGTH.pack(len(request) + 1) + request + b"\0")
     (length,) = _LENGTH.unpack(await connection.receive(_LENGTH.size, deadline))
     if not 0 < length <= MAX_REPLY_BYTES:
         raise DaemonGarbage(f"multipathd announced an answer of {length} bytes")
-    begun = b""
+    received = b""
     if length == len(known) + 1:
-        for at in range(0, length, PIECE_BYTES):
-            piece = await connection.receive(min(PIECE_BYTES, length - at), deadline)
-            text = piece.decode("latin-1")
-            if not (known.startswith(text, at) if at + PIECE_BYTES < length else text == known[at:] + "\0"):
-                begun = known[:at].encode() + piece
+        for offset in range(0, length, PIECE_BYTES):
+            chunk = await connection.receive(min(PIECE_BYTES, length - offset), deadline)
+            text = chunk.decode("latin-1")
+            if not (known.startswith(text, offset) if offset + PIECE_BYTES < length else text == known[offset:] + "\0"):
+                received = known[:offset].encode() + chunk
                 break
         else:
             return known
-    reply = await connection.receive(length, deadline, begun)
+    reply = await connection.receive(length, deadline, received)
     end = reply.find(0)
     return str(memoryview(reply)[: end if end >= 0 else None], "utf-8", "replace")
 
 
 def _checked(command: str, text: str) -> str:
-    """The daemon's plain error words become errors."""
-    word = text[:_WORDS].strip()
-    if word in ("timeout", "fail\ntimeout"):
+    """Return the reply, or raise the matching exception if it is one of the daemon's plain-text errors."""
+    reply = text[:_WORDS].strip()
+    if reply in ("timeout", "fail\ntimeout"):
         raise DaemonTimeout(f"multipathd was too busy to answer `{command}`")
-    if word.startswith("permission deny"):
-        raise PermissionDenied(f"multipathd refuses `{command}`: {word}")
-    if word == "fail":
+    if reply.startswith("permission deny"):
+        raise PermissionDenied(f"multipathd refuses `{command}`: {reply}")
+    if reply == "fail":
         raise CommandFailed(f"multipathd answered `fail` to `{command}`")
     return text

@@ -1,4 +1,7 @@
-"""One connection to multipathd's socket. asyncio's streams and timeouts would cost more than the questions, and copy thrice."""
+"""A non-blocking connection to multipathd's socket.
+
+asyncio's streams and timeouts are avoided because they would cost more than the commands, and would copy each reply three times.
+"""
 
 import asyncio
 import os
@@ -6,13 +9,13 @@ import socket
 import struct
 
 _CREDENTIALS = struct.Struct("iII")
-"""struct ucred: process, user, group (unix(7))."""
+"""struct ucred: pid, uid, gid (unix(7))."""
 QUEUE_FULL_SECONDS = 0.05
-"""Before connecting is tried again while the daemon's queue of connections is full."""
+"""The delay between connection attempts while the daemon's listen backlog is full."""
 
 
 class Connection:
-    """Whatever would wait beyond its `deadline`, a time of the event loop, raises TimeoutError."""
+    """One socket connection. Methods raise TimeoutError instead of waiting past `deadline`, which is in event loop time."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -20,12 +23,13 @@ class Connection:
         self._watched = False
         self._waiter: asyncio.Future[None] | None = None
         self._alarm: asyncio.TimerHandle | None = None
-        """Serves later waits too: deadlines only move on, and who is woken too early waits again."""
+        """The timer is reused for later waits: deadlines only increase, and a waiter that wakes too early waits again."""
 
     async def connect(self, address: str, deadline: float) -> None:
-        """Not by the event loop, for uvloop takes no abstract address. A unix socket connects at once or not at all.
+        """Connect without the event loop, because uvloop rejects abstract addresses. A unix socket connects immediately or fails.
 
-        Raises OSError unless root listens, or our own user as with a simulated host: anybody can take an abstract name that is free.
+        Raises OSError unless the listener runs as root, or as this process's user (a simulated host). Any user can bind a free
+        abstract name.
         """
         while True:
             try:
@@ -38,14 +42,14 @@ class Connection:
             raise ConnectionRefusedError(f"process {pid} of user {uid} listens in its place, and is not believed; end it first")
 
     def send(self, data: bytes) -> None:
-        """Never waits: the buffer is empty after an answer, and has room for any command."""
+        """Send a command. This never blocks, because the buffer is empty after a reply and has room for any command."""
         self._socket.sendall(data)
 
-    async def receive(self, length: int, deadline: float, begun: bytes = b"") -> bytearray:
-        """Exactly so many bytes, with those that came already. ConnectionError if it ends before."""
+    async def receive(self, length: int, deadline: float, received: bytes = b"") -> bytearray:
+        """Return exactly `length` bytes, starting with those already `received`. Raises ConnectionError if the stream ends early."""
         data = bytearray(length)
-        data[: len(begun)] = begun
-        rest = memoryview(data)[len(begun) :]
+        data[: len(received)] = received
+        rest = memoryview(data)[len(received) :]
         while rest:
             try:
                 count = self._socket.recv_into(rest)
@@ -59,7 +63,7 @@ class Connection:
         return data
 
     def close(self) -> None:
-        """End it, and leave nothing in the event loop."""
+        """Close the socket and remove its timer and reader from the event loop."""
         if self._alarm is not None:
             self._alarm.cancel()
         self._unwatch()
@@ -86,7 +90,7 @@ class Connection:
 
     def _wake(self) -> None:
         if self._waiter is None:
-            self._unwatch()  # what nobody reads would keep the loop spinning
+            self._unwatch()  # unread data would keep the event loop spinning
         elif not self._waiter.done():
             self._waiter.set_result(None)
 

@@ -1,4 +1,4 @@
-"""multipathd as a reconcile deals with it: read what is in effect, have it read its files again, wait until that is done."""
+"""The multipathd operations that a reconcile needs: read the live state, reconfigure, wait for completion, and repair maps."""
 
 import asyncio
 import re
@@ -26,29 +26,29 @@ class Timing:
     """How long to wait for multipathd, in seconds."""
 
     reconfigure: float = 60.0
-    """For being idle again: rediscovering thousands of paths takes long. After it the apply is pending, not failed."""
+    """The time to become idle again, since rediscovering thousands of paths is slow. After it the apply is pending, not failed."""
     settle: float = 10.0
-    """For maps to appear and to be renamed once the daemon is idle, before what is wrong counts as wrong."""
+    """The time for maps to appear and be renamed once the daemon is idle, before a mismatch counts as an error."""
     poll: float = 0.05
-    """Before the second question; each wait doubles, up to 1 s."""
+    """The initial polling interval. It doubles after each poll, up to 1 s."""
 
 
 class ReconfigurePending(UnavailableError):
-    """multipathd is still reading its files, or was too busy to be told."""
+    """multipathd is still reconfiguring, or was too busy to accept the command."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, code=RECONFIGURE_PENDING)
 
 
 class ReconfigureFailed(UnavailableError):
-    """multipathd refused to read its files again, or did not do what they say."""
+    """multipathd refused to reconfigure, or did not apply its configuration files."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message, code=RECONFIGURE_FAILED)
 
 
 class Daemon:
-    """One multipathd."""
+    """The control interface of one multipathd."""
 
     def __init__(
         self,
@@ -58,7 +58,7 @@ class Daemon:
         readings: Readings | None = None,
         conversation: Callable[[], AbstractContextManager[Asks]] | None = None,
     ) -> None:
-        """`conversation()` gives whom to ask the questions of one reading; without one the client is asked."""
+        """Create the interface. `conversation()` provides the client for the commands of one snapshot, and defaults to `client`."""
         self._readings = readings or Readings()
         self._client = client
         self._conversation = conversation or (lambda: nullcontext(client))
@@ -66,36 +66,36 @@ class Daemon:
         self._sleep = sleep
         self._answers: Sequence[object] = ()
         self.last: Live | None = None
-        """What it said when it was read last."""
+        """The most recent daemon snapshot."""
         self.told = False
-        """Whether it was told to read its files since."""
+        """Whether `reconfigure` was sent after `last` was read."""
 
     async def read(self) -> Live:
-        """Everything that a reconcile needs to know. Raises MultipathdError; a list of maps that was cut is garbage."""
+        """Read the state that a reconcile needs. Raises MultipathdError, including `MalformedReply` for a truncated map list."""
         with self._conversation() as daemon:
             pid = re.match(r"pid ([0-9]+)", await daemon.ask("show daemon"))
             if pid is None:
                 raise DaemonGarbage("multipathd's answer to `show daemon` makes no sense")
-            answers = (
+            replies = (
                 int(pid[1]),
                 await daemon.ask("show config local"),
                 await daemon.ask("show maps json"),
                 await daemon.ask(PATHS_COMMAND),
             )
-        if self.last is None or answers != self._answers:  # else what was worked out of it stays
-            self.last, self._answers = await asyncio.to_thread(self._understood, *answers), answers
+        if self.last is None or replies != self._answers:  # otherwise keep the snapshot and everything derived from it
+            self.last, self._answers = await asyncio.to_thread(self._understood, *replies), replies
         self.told = False
         return self.last
 
-    def _understood(self, pid: int, printed: str, maps: str, paths: str) -> Live:
-        config = read_blocks(printed)
+    def _understood(self, pid: int, config_text: str, maps: str, paths: str) -> Live:
+        config = read_blocks(config_text)
         if not any(config.sections()):
             raise DaemonGarbage("multipathd's answer to `show config local` makes no sense")
         topology = self._readings.maps.read(maps)
         if not topology.complete or topology.unreadable:
             raise DaemonGarbage(f"multipathd's list of maps cannot be read whole: {'; '.join(topology.issues[:3])}")
-        live = Live(pid, config, topology, self._readings.paths.read(paths))
-        return self.last if self.last is not None and self.last.config is config and self.last == live else live
+        snapshot = Live(pid, config, topology, self._readings.paths.read(paths))
+        return self.last if self.last is not None and self.last.config is config and self.last == snapshot else snapshot
 
     async def snapshot(self) -> Snapshot:
         """Return the present state of all maps and paths, with rounded sizes. Raises MultipathdError."""
@@ -110,12 +110,12 @@ class Daemon:
         """Return the effective configuration with all built-in device entries. Raises MultipathdError."""
         return await asyncio.to_thread(read, await self._client.ask("show config"))
 
-    async def ask(self, question: str) -> str:
-        """The answer to one question. Raises MultipathdError."""
-        return await self._client.ask(question)
+    async def ask(self, command: str) -> str:
+        """Send one command and return the reply. Raises MultipathdError."""
+        return await self._client.ask(command)
 
     async def tell(self) -> None:
-        """Have it read its files again; it does so after its answer. Raises MultipathdError, ReconfigurePending or ReconfigureFailed."""
+        """Send `reconfigure`, which the daemon runs after replying. Raises MultipathdError, ReconfigurePending or ReconfigureFailed."""
         self.told = True
         try:
             await self._client.ask("reconfigure")
@@ -125,21 +125,21 @@ class Daemon:
             raise ReconfigureFailed(error.message) from error
 
     async def version(self) -> Version | None:
-        """The release of its tools, None if it does not say. Raises MultipathdError."""
+        """Return the multipath-tools version, or None if the daemon does not report it. Raises MultipathdError."""
         return await read_version(self._client)
 
     async def load_map(self, name: str) -> bool:
-        """Have it make the table of one map anew, from the configuration and the paths of this moment; False if it did not.
+        """Reload a map's table from the current configuration and paths, and return whether that succeeded.
 
-        Nothing is asked of a map without a path that serves I/O. Raises MultipathdError.
+        A map without a path that serves I/O is skipped. Raises MultipathdError.
         """
         return await self._serves(name) and await self._done(f'reload map "{name}"')
 
     async def end_queueing(self, name: str) -> bool:
-        """Have a map fail the I/O that finds no path, until `no_path_retry` is set again; False if it did not.
+        """Make a map fail I/O that has no path until `no_path_retry` is set again, and return whether that succeeded.
 
-        The second command takes back that queueing counts as disabled by hand, not its effect. A map without a path that serves I/O is left
-        alone: I/O may be waiting there, and would be lost. Raises MultipathdError.
+        The second command clears the mark that queueing was disabled manually, but does not undo the effect. A map without a path
+        that serves I/O is skipped, because its queued I/O would be lost. Raises MultipathdError.
         """
         if not await self._serves(name):
             return False
@@ -158,12 +158,12 @@ class Daemon:
         await self._done(f'add map "{wwid}"')
 
     async def _serves(self, name: str) -> bool:
-        """Whether a path of a map serves I/O at this moment; the daemon's count of paths has the standby ones in it."""
+        """Return whether a path of the map serves I/O now. The daemon's own path count is unsuitable: it includes standby paths."""
         try:
-            told = parse_maps(await self._client.ask(f'show map "{name}" json'))
+            topology = parse_maps(await self._client.ask(f'show map "{name}" json'))
         except CommandFailed:
             return False
-        return any(path.chk_st == "ready" for found in told.maps for _, path in found.paths())
+        return any(path.chk_st == "ready" for mpath in topology.maps for _, path in mpath.paths())
 
     async def _done(self, command: str) -> bool:
         try:
@@ -172,7 +172,7 @@ class Daemon:
             return False
 
     async def idle(self) -> None:
-        """Wait until it is idle. That may be the idleness before it began, so what counts is what is read back afterwards."""
+        """Wait until the daemon is idle. It may not have started reconfiguring yet, so callers must verify by reading back."""
         for pause in self._pauses(self._timing.reconfigure):
             try:
                 answer = await self._client.ask("show daemon")
@@ -183,11 +183,11 @@ class Daemon:
             await self._sleep(pause)
         raise ReconfigurePending(f"multipathd has been reading its files for more than {self._timing.reconfigure:g} s")
 
-    async def settled(self, look: Callable[[Live], Result], right: Callable[[Result], bool], *, patience: float = 1.0) -> Result:
-        """Read until `look` finds what is `right`, or the time to settle (times `patience`) is over; returns the last finding."""
+    async def settled(self, look: Callable[[Live], Result], acceptable: Callable[[Result], bool], *, patience: float = 1.0) -> Result:
+        """Poll until the result of `check` is `acceptable` or the settle time (times `patience`) ends. Return the last result."""
         result = look(await self.read())
         for pause in self._pauses(self._timing.settle * patience):
-            if right(result):
+            if acceptable(result):
                 break
             await self._sleep(pause)
             result = look(await self.read())

@@ -1,4 +1,4 @@
-"""What this node's multipath-tools are, as its own daemon says."""
+"""The state and version of this node's multipathd, and the cell that reports them."""
 
 import re
 from collections.abc import Sequence
@@ -16,7 +16,7 @@ from store.health.cells import NODE_FACTS, Cell
 
 FACTS_ID = "node"
 VERSION_COMMAND = "show maps version"
-"""No daemon knows this command; each answers it with its help text, whose heading carries the version."""
+"""An invalid command. Every multipathd replies with its help text, whose heading contains the version."""
 _VERSION = re.compile(r"multipath-tools v([0-9]{1,9})\.([0-9]{1,9})(?:\.([0-9]{1,9}))?")
 _PID = re.compile(r"pid ([0-9]{1,10})(?![0-9])\s*(.*)")
 
@@ -24,17 +24,20 @@ Version = tuple[int, int, int]
 
 
 class Asks(Protocol):
-    """Whoever answers multipathd's commands; raises MultipathdError."""
+    """An object that executes multipathd commands. `ask` raises MultipathdError."""
 
     async def ask(self, command: str) -> str: ...
 
 
 @dataclass(frozen=True)
 class DaemonFacts:
-    """The daemon: `state` is running, busy, down, not-installed, timeout, garbage or unknown; `doing` its own word (`idle`, `configure`).
+    """The state of multipathd.
 
-    `pid` and `version` are what it said last: a question that fails does not change the tools. They go with the package. `answered` is
-    when it last told of its maps (unix seconds); 0 if it never did.
+    `state` is running, busy, down, not-installed, timeout, garbage or unknown. `doing` is the daemon's own status, such as `idle`
+    or `configure`. `answered` is when it last listed its maps (unix seconds, 0 = never).
+
+    `pid` and `version` are the last reported values, because a failed command does not change the installed tools. They are cleared
+    when the package is removed.
     """
 
     state: str
@@ -48,7 +51,7 @@ _STATES: dict[type[MultipathdError], str] = {NotInstalled: "not-installed", Daem
 
 
 def daemon_down(error: MultipathdError, known: DaemonFacts | None = None) -> DaemonFacts:
-    """The facts when it cannot be asked; `known` are those before."""
+    """Return the facts for a daemon that is unreachable, keeping the pid and version from `previous`."""
     state = "down" if error.code == DAEMON_DOWN else _STATES.get(type(error), "unknown")
     if known is None or isinstance(error, NotInstalled):
         return DaemonFacts(state)
@@ -56,30 +59,31 @@ def daemon_down(error: MultipathdError, known: DaemonFacts | None = None) -> Dae
 
 
 async def read_facts(client: Asks, known: DaemonFacts | None = None) -> DaemonFacts:
-    """Ask the daemon who it is; its version is asked for only when its pid changed. Never raises.
+    """Query the daemon's pid and status. Never raises.
 
-    The version of a new process is unknown until it says so: the tools may have been upgraded.
+    The version is queried again only when the pid changes, because the tools may have been upgraded. It is unknown until the new
+    process reports it.
     """
     try:
-        found = _PID.search(await client.ask("show daemon"))
-        if found is None:
+        match = _PID.search(await client.ask("show daemon"))
+        if match is None:
             raise DaemonGarbage("multipathd's answer to `show daemon` has no pid")
-        pid, doing = int(found[1]), found[2].strip()
+        pid, status = int(match[1]), match[2].strip()
         if known is None or known.pid != pid:
             known = DaemonFacts("running", pid)
-        return DaemonFacts("running", pid, doing, known.version or await read_version(client))
+        return DaemonFacts("running", pid, status, known.version or await read_version(client))
     except MultipathdError as error:
         return daemon_down(error, known)
 
 
 async def read_version(client: Asks) -> Version | None:
-    """The version of multipath-tools, None if the daemon does not say. Raises MultipathdError."""
-    found = _VERSION.search(await client.ask(VERSION_COMMAND))
-    return None if found is None else (int(found[1]), int(found[2]), int(found[3] or 0))
+    """Return the multipath-tools version, or None if the daemon does not report it. Raises MultipathdError."""
+    match = _VERSION.search(await client.ask(VERSION_COMMAND))
+    return None if match is None else (int(match[1]), int(match[2]), int(match[3] or 0))
 
 
 def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
-    """Why multipathd may not be able to run on this host at all; codes."""
+    """Return the codes of host conditions that may prevent multipathd from running at all."""
     notes = []
     words = _read(root / "proc" / "cmdline").split()
     if "nompath" in words or "multipath=off" in words:
@@ -90,16 +94,16 @@ def host_notes(root: Path = Path("/")) -> tuple[str, ...]:
 
 
 def facts_cell(facts: DaemonFacts, notes: tuple[str, ...], visible: Sequence[VisibleLun], wall: float) -> Cell:
-    """The cell with this node's facts. `visible` are the LUNs that the daemon sees and nobody configured."""
-    silent = facts.state not in ("running", "not-installed")
+    """Build the cell with this node's facts. `visible` are the unconfigured LUNs that the daemon sees."""
+    unresponsive = facts.state not in ("running", "not-installed")
     detail = NodeFacts(
         ".".join(map(str, facts.version)) if facts.version else None,
         facts.state,
         list(notes),
         visible,
-        answered=facts.answered if silent and facts.answered else UNSET,
+        answered=facts.answered if unresponsive and facts.answered else UNSET,
     )
-    state = "unknown" if silent and facts.state != "busy" else "healthy"
+    state = "unknown" if unresponsive and facts.state != "busy" else "healthy"
     return Cell(NODE_FACTS, FACTS_ID, state, tuple(map(Code, notes)), detail.told(), DaemonMeasures(facts.pid, facts.doing).told(), wall)
 
 

@@ -1,4 +1,4 @@
-"""An answer to `show maps json`, read beside the one before: only maps that are printed otherwise are decoded. Pure."""
+"""An incremental parser for `show maps json` that decodes only the maps whose text differs from the previous reply."""
 
 import re
 from dataclasses import replace
@@ -14,11 +14,11 @@ _HEAD = re.compile(r'\{\n   "major_version": [0-9],\n   "minor_version": [0-9],\
 _MAP_END, _TAIL = "\n   }", "]\n}\n"
 _decoder = msgspec.json.Decoder(Map)
 RUN = 32
-"""So many maps are compared with their former text at once."""
+"""The number of maps that are compared with their previous text in one step."""
 
 
 class _Answer(NamedTuple):
-    """`lengths` are those of each map's text with the character behind it; none if that is not laid out as the daemon does it."""
+    """A parsed reply. `lengths` has the length of each map's text plus its delimiter, or is empty if the layout is unusual."""
 
     text: str
     topology: Topology
@@ -26,13 +26,13 @@ class _Answer(NamedTuple):
 
 
 class MapList:
-    """Reads as `parse` does, and holds the last answer alone. A map that did not change stays the same object."""
+    """Parses like `parse_topology`, but caches the last reply. An unchanged map stays the same object."""
 
     def __init__(self) -> None:
         self._last = _Answer("", parse(""), [])
 
     def read(self, text: str) -> Topology:
-        """What the answer says; any thread may ask."""
+        """Parse a reply. This may be called from any thread."""
         last = self._last
         if text != last.text:
             last = self._last = _map_by_map(text, last) or _at_once(text, last)
@@ -40,44 +40,45 @@ class MapList:
 
 
 def _map_by_map(text: str, last: _Answer) -> _Answer | None:
-    """None unless the text is the usual head, whole maps with commas between them, and the usual end."""
+    """Parse a reply map by map. Return None unless it consists of the usual head, comma-separated maps and the usual tail."""
     head = _HEAD.match(text)
     if head is None:
         return None
     starts = [*accumulate(last.lengths, initial=head.end())]  # all heads are equally long
     maps: list[Map] = []
     lengths: list[int] = []
-    at = head.end()
-    while not maps or text[at - 1] == ",":
-        place = len(maps)
-        for after in (place + RUN, place + 1) if place % RUN == 0 else (place + 1,):
-            if after < len(starts) and text.startswith(last.text[starts[place] : starts[after]], at):
-                maps += last.topology.maps[place:after]
-                lengths += last.lengths[place:after]
-                at += starts[after] - starts[place]
+    offset = head.end()
+    while not maps or text[offset - 1] == ",":
+        index = len(maps)
+        for stop in (index + RUN, index + 1) if index % RUN == 0 else (index + 1,):
+            if stop < len(starts) and text.startswith(last.text[starts[index] : starts[stop]], offset):
+                maps += last.topology.maps[index:stop]
+                lengths += last.lengths[index:stop]
+                offset += starts[stop] - starts[index]
                 break
         else:
             try:
-                end = text.index(_MAP_END, at) + len(_MAP_END)
-                maps.append(_shared(_decoder.decode(text[at:end]), last))
+                end = text.index(_MAP_END, offset) + len(_MAP_END)
+                maps.append(_shared(_decoder.decode(text[offset:end]), last))
             except (ValueError, msgspec.MsgspecError, RecursionError):
                 return None
             if end == len(text):
                 return None
-            lengths.append(end + 1 - at)
-            at = end + 1
+            lengths.append(end + 1 - offset)
+            offset = end + 1
     topology = Topology(tuple(maps))
-    whole = text[at - 1 :] == _TAIL and len(topology.by_wwid) == len(maps) and "" not in topology.by_wwid
-    return _Answer(text, topology, lengths) if whole else None
+    complete = text[offset - 1 :] == _TAIL and len(topology.by_wwid) == len(maps) and "" not in topology.by_wwid
+    return _Answer(text, topology, lengths) if complete else None
 
 
 def _at_once(text: str, last: _Answer) -> _Answer:
     topology = parse(text)
-    return _Answer(text, replace(topology, maps=tuple(_shared(found, last) for found in topology.maps)), [])
+    return _Answer(text, replace(topology, maps=tuple(_shared(mpath, last) for mpath in topology.maps)), [])
 
 
-def _shared(found: Map, last: _Answer) -> Map:
-    old = last.topology.by_wwid.get(found.uuid, found)
-    if old is not found and old == found:
+def _shared(mpath: Map, last: _Answer) -> Map:
+    """Return the equal map of the last reply if there is one, or else this map with its WWID and name interned."""
+    old = last.topology.by_wwid.get(mpath.uuid, mpath)
+    if old is not mpath and old == mpath:
         return old
-    return msgspec.structs.replace(found, uuid=intern(found.uuid), name=intern(found.name))
+    return msgspec.structs.replace(mpath, uuid=intern(mpath.uuid), name=intern(mpath.name))

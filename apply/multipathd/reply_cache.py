@@ -1,4 +1,4 @@
-"""The daemon's lists as they were read last: most answers are those of before, and of the others most maps are."""
+"""A cache of multipathd's parsed replies. Most replies equal the previous one, and in the others most maps are unchanged."""
 
 from collections.abc import Callable
 from typing import Generic, TypeVar
@@ -10,24 +10,24 @@ Read = TypeVar("Read")
 
 
 class Reader(Generic[Read]):
-    """Reads an answer, unless it is the same as the last one. `sharing(new, old)` gives the new one with the equal parts of the old one."""
+    """Parses a reply unless it equals the last one. `reuse(new, old)` returns `new` with its unchanged parts taken from `old`."""
 
-    def __init__(self, read: Callable[[str], Read], sharing: Callable[[Read, Read], Read] = lambda new, _old: new) -> None:
+    def __init__(self, read: Callable[[str], Read], reuse: Callable[[Read, Read], Read] = lambda new, _old: new) -> None:
         self._read = read
-        self._sharing = sharing
+        self._sharing = reuse
         self._last: tuple[str, Read] | None = None
 
     def read(self, text: str) -> Read:
-        """What the answer says; any thread may ask."""
+        """Parse a reply. This may be called from any thread."""
         last = self._last
         if last is None or last[0] != text:
-            found = self._read(text)
-            last = self._last = (text, found if last is None else self._sharing(found, last[1]))
+            parsed = self._read(text)
+            last = self._last = (text, parsed if last is None else self._sharing(parsed, last[1]))
         return last[1]
 
 
 class Readings:
-    """Those of one daemon. What did not change stays the same object, so what was worked out from it can stay too."""
+    """The caching parsers for one daemon. Unchanged results keep their identity, so values derived from them can be cached too."""
 
     def __init__(self) -> None:
         self.maps = MapList()
@@ -36,4 +36,4 @@ class Readings:
 
 
 def _sharing_paths(new: dict[str, Seen], old: dict[str, Seen]) -> dict[str, Seen]:
-    return {wwid: old[wwid] if old.get(wwid) == seen else seen for wwid, seen in new.items()}
+    return {wwid: old[wwid] if old.get(wwid) == lun_paths else lun_paths for wwid, lun_paths in new.items()}

@@ -1,4 +1,4 @@
-"""A compact record of every map of a host, taken immediately before and after `multipathd reconfigure`. Pure."""
+"""A compact record of every map of a host, taken immediately before and after `multipathd reconfigure`."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -14,8 +14,8 @@ PATH_STATES_COMMAND = 'show paths raw format "%w|%d|%S|%M"'
 class MapState(NamedTuple):
     """One map. `device` is its `dm-N`, and `size` is in bytes (0 if unknown).
 
-    `queueing` is multipathd's word for it (`on`, `off`, `-`, `5 chk`, `12 sec`), and `queues` is the kernel's flag. `active_paths` includes
-    standby paths. `queued_seconds` is how long the map has counted down retries since the last `reconfigure`.
+    `queueing` is multipathd's raw value (`on`, `off`, `-`, `5 chk`, `12 sec`), and `queues` is the kernel's flag. `active_paths`
+    includes standby paths. `queued_seconds` is how long the map has counted down retries since the last `reconfigure`.
     """
 
     name: str

@@ -1,8 +1,8 @@
-"""What multipathd says of its maps and paths, read leniently.
+"""The maps and paths that multipathd reports, and lenient parsers for its replies.
 
-`show maps json` pastes strings without escaping, may be preceded by log lines, may be cut, and grew fields over the years. A well-formed
-answer takes the fast road (one typed decode); anything else is salvaged map by map, and what could not be read is named, so that nobody
-mistakes a map that was not understood for a map that is not there. Field names and values: libmultipath/print.c, 0.7 to 0.14.
+The output of `show maps json` contains unescaped strings, may follow log lines, may be truncated, and has gained fields over the
+years. A well-formed reply takes the fast path, a single typed decode. Any other reply is salvaged map by map. Unreadable maps are
+listed, so that callers do not mistake them for missing maps. Field names and values follow libmultipath/print.c, 0.7 to 0.14.
 """
 
 import itertools
@@ -21,16 +21,16 @@ from apply.memo import ByKey, once_for_the_same
 from apply.syntax.reader import Statement
 
 SIZES_COMMAND = 'show maps raw format "%w|%S"'
-"""WWID and size of each map; the size is rounded as people read it (`64M`, `1.5T`)."""
+"""Lists the WWID and size of each map. The size is rounded for display (`64M`, `1.5T`)."""
 PATHS_COMMAND = 'show paths raw format "%w|%i|%d|%S|%m|%z|%s"'
-"""WWID, H:C:T:L, device, size, map (`[orphan]` for none), serial, vendor,product[,revision]. The last may hold a `|` and so comes last."""
+"""Lists WWID, H:C:T:L, device, size, map (`[orphan]` for none), serial and vendor,product[,revision]. The last may contain a `|`."""
 
 Whole = Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)]
-"""A number that fits into a message to other nodes."""
+"""An integer that fits into a message to other nodes."""
 
 
 class Path(msgspec.Struct, frozen=True, gc=False):
-    """One path as the daemon sees it; words are the daemon's own."""
+    """One path, with the daemon's raw field names and values."""
 
     dev: str = "-"
     dev_t: str = "#:#"
@@ -60,7 +60,7 @@ class PathGroup(msgspec.Struct, frozen=True, gc=False):
 
 
 class Map(msgspec.Struct, frozen=True, gc=False):
-    """One multipath map. `uuid` is the WWID. The count `paths` that the daemon prints is left out: it counts paths that serve no I/O."""
+    """One multipath map. `uuid` is the WWID. The daemon's `paths` count is omitted because it includes paths that serve no I/O."""
 
     uuid: str = ""
     name: str = ""
@@ -84,22 +84,22 @@ class Map(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def device(self) -> tuple[str, str]:
-        """Vendor and product; both are empty while the map has no path that could tell them."""
+        """The vendor and product. Both are empty while the map has no path that reports them."""
         return _told(self.vend), _told(self.prod)
 
     @property
     def queues(self) -> bool:
-        """Whether the kernel keeps I/O back that finds no path, whatever is configured."""
+        """Whether the kernel queues I/O when no path is available, regardless of the configuration."""
         return QUEUE in self.features.split()
 
     def paths(self) -> Iterator[tuple[int, Path]]:
-        """Every path once, with its group's number; a path that the daemon lists in two groups counts in the first."""
-        seen: set[str] = set()
+        """Yield each path once, with its group number. A path that is listed in two groups belongs to the first."""
+        devices: set[str] = set()
         for index, group in enumerate(self.path_groups, start=1):
             for path in group.paths:
-                if path.dev not in ("-", "") and path.dev in seen:
+                if path.dev not in ("-", "") and path.dev in devices:
                     continue
-                seen.add(path.dev)
+                devices.add(path.dev)
                 yield group.group or index, path
 
 
@@ -108,7 +108,7 @@ class _Document(msgspec.Struct, frozen=True):
 
 
 class SeenPath(NamedTuple):
-    """What one path says of the disk at its end; empty where it says nothing. `size` is as the daemon prints it: `64M`."""
+    """The disk attributes that one path reports, each empty if unknown. `size` is in the daemon's format, such as `64M`."""
 
     hcil: str
     size: str
@@ -119,9 +119,10 @@ class SeenPath(NamedTuple):
 
 @dataclass(frozen=True)
 class Seen:
-    """A LUN whose paths the daemon sees: device to H:C:T:L; `assembled` says whether any of them is in a map.
+    """The paths that the daemon sees for one WWID.
 
-    `sizes`, `serials` and `products` are what its paths say, as far as they say anything: each should be one. `paths` says it by device.
+    `hcil` maps each device to its H:C:T:L, and `paths` to its disk attributes. `assembled` is True if any path is in a map.
+    `sizes`, `serials` and `products` collect the non-empty values of all paths. Each should contain a single value.
     """
 
     wwid: str
@@ -140,8 +141,8 @@ class Seen:
 class Topology:
     """The maps of one poll.
 
-    `unreadable` holds the WWIDs of maps of which only the name could be read; `complete` is False if the list was cut or a map was lost,
-    so the absence of a map says nothing.
+    `unreadable` has the WWIDs of maps that could be identified but not parsed. `complete` is False if the list was truncated or a
+    map could not be identified. A map that is not listed may then still exist.
     """
 
     maps: tuple[Map, ...]
@@ -156,17 +157,17 @@ class Topology:
 
     @cached_property
     def devices(self) -> dict[str, str]:
-        """Their `dm-N` by WWID."""
+        """The `dm-N` device of each map, by WWID."""
         return dict(map(attrgetter("uuid", "sysfs"), self.maps))
 
 
 QUEUE = "queue_if_no_path"
 NO_VALUE = "##"
-"""What the daemon prints where a map has no path to take a value from."""
+"""The placeholder that the daemon prints if a map has no path to take a value from."""
 REVISION_LENGTH = 8
-"""Characters of the longest revision that a disk can tell: 4 of SCSI, 8 of NVMe."""
+"""The maximum length of a disk's revision: 4 characters for SCSI, 8 for NVMe."""
 MAX_TEXT = 256
-"""Characters kept of any text from the daemon: real ones have at most 128, and cells travel to every node."""
+"""The maximum length of a string from the daemon. Real ones have at most 128 characters, and cells are sent to every node."""
 
 Built = TypeVar("Built", Map, PathGroup, Path)
 
@@ -174,18 +175,18 @@ _decoder = msgspec.json.Decoder(_Document)
 _lenient_json = json.JSONDecoder(strict=False)
 _MAP_START = re.compile(r'\{\s*"name"\s*:')
 _STRING_LINE = re.compile(r'^([ \t]*"[a-z_0-9]+"\s*:\s*)"(.*)"([ \t\r]*+,?[ \t\r]*+)$', re.MULTILINE)
-_SIZE = re.compile(r"([0-9]{1,4}(?:\.[0-9]+)?)([KMGTP])")  # from 1,024 on the tools take the next unit
+_SIZE = re.compile(r"([0-9]{1,4}(?:\.[0-9]+)?)([KMGTP])")  # the tools switch to the next unit at 1,024
 _UUID = re.compile(r'"uuid"\s*:\s*"([^"\n]*)"')
 
 
 def clean(text: str) -> str:
-    """Text of the daemon made safe to show and to name things by: bounded, one line, without control characters."""
+    """Make a string from the daemon safe to display and to use as a name: truncated, on one line, without control characters."""
     text = text[:MAX_TEXT]
     return text if text.isprintable() else "".join(char if char.isprintable() else "\ufffd" for char in text)
 
 
 def parse(text: str | bytes) -> Topology:
-    """Read an answer to `show maps json`. Never raises; an answer without any JSON gives an incomplete, empty topology."""
+    """Parse a reply to `show maps json`. Never raises: a reply without JSON yields an empty, incomplete topology."""
     if isinstance(text, bytes):
         text = text.decode("utf-8", "replace")
     start = _json_start(text)
@@ -200,41 +201,44 @@ def parse(text: str | bytes) -> Topology:
 
 
 def _json_start(text: str) -> int | None:
-    """Where a line begins with `{`; log lines and prompts before it are not ours."""
+    """Return the offset of the first `{` that starts a line, skipping any log lines and prompts."""
     if text.startswith("{"):
         return 0
-    found = re.search(r"^[ \t]*\{", text, re.MULTILINE)
-    return None if found is None else found.end() - 1
+    match = re.search(r"^[ \t]*\{", text, re.MULTILINE)
+    return None if match is None else match.end() - 1
 
 
 def distinct(maps: tuple[Map, ...], issues: tuple[str, ...]) -> Topology:
-    """One map per WWID. While multipathd struggles with a mangled name it lists one map twice: the one with more paths is alive."""
+    """Build a topology with one map per WWID.
+
+    multipathd lists a map twice while it has trouble with a mangled name. The entry with more paths is the live one.
+    """
     best: dict[str, Map] = {}
     notes = list(issues)
-    for found in maps:
-        if not found.uuid:
-            notes.append(f"map {found.name!r} has no WWID")
+    for mpath in maps:
+        if not mpath.uuid:
+            notes.append(f"map {mpath.name!r} has no WWID")
             continue
-        known = best.get(found.uuid)
-        if known is not None:
-            notes.append(f"{found.uuid} is listed twice")
-        if known is None or _path_count(found) > _path_count(known):
-            best[found.uuid] = found
+        duplicate = best.get(mpath.uuid)
+        if duplicate is not None:
+            notes.append(f"{mpath.uuid} is listed twice")
+        if duplicate is None or _path_count(mpath) > _path_count(duplicate):
+            best[mpath.uuid] = mpath
     return Topology(tuple(best.values()), issues=tuple(notes))
 
 
-def _path_count(found: Map) -> int:
-    return sum(len(group.paths) for group in found.path_groups)
+def _path_count(mpath: Map) -> int:
+    return sum(len(group.paths) for group in mpath.path_groups)
 
 
 def _salvage(body: str, issues: tuple[str, ...]) -> Topology:
-    """Read map by map what the fast decode refused: wrong types, cut text, unescaped strings, something after the end."""
+    """Parse a reply that the fast path rejected because of wrong types, truncation, unescaped strings or trailing data."""
     notes = list(issues)
-    whole = _value_at(body)
-    if isinstance(whole, dict) and isinstance(whole.get("maps"), list):
-        values = [(value, "") for value in whole["maps"]]
+    document = _value_at(body)
+    if isinstance(document, dict) and isinstance(document.get("maps"), list):
+        values = [(value, "") for value in document["maps"]]
         return _collect(values, notes, complete=True)
-    starts = [found.start() for found in _MAP_START.finditer(body)]
+    starts = [match.start() for match in _MAP_START.finditer(body)]
     pieces = [body[a:b] for a, b in itertools.pairwise([*starts, len(body)])]
     complete = bool(pieces) and _is_last(pieces[-1])
     notes.append("the JSON is damaged" if complete else "the JSON is cut or is not a list of maps")
@@ -242,7 +246,7 @@ def _salvage(body: str, issues: tuple[str, ...]) -> Topology:
 
 
 def _is_last(piece: str) -> bool:
-    """Whether the list ends after this map. That cannot be told of a map that cannot be read: then it counts as cut."""
+    """Return whether the list ends after this map. If the map cannot be parsed, the list counts as truncated."""
     for text in (piece, _escaped(piece)):
         try:
             end = _lenient_json.raw_decode(text)[1]
@@ -260,27 +264,27 @@ def _value_at(text: str) -> Any:
 
 
 def _escaped(piece: str) -> str:
-    """The same text with each line's string value escaped as JSON wants it; the daemon prints one field a line."""
+    """Escape the string value on each line as JSON requires. The daemon prints one field per line."""
     return _STRING_LINE.sub(lambda m: f"{m[1]}{json.dumps(m[2])}{m[3]}", piece)
 
 
 def _collect(values: list[tuple[Any, str]], notes: list[str], *, complete: bool) -> Topology:
-    """The maps among `values`, each with the text it was read from, for naming it if it is unreadable."""
+    """Build a topology from decoded values. Each comes with its source text, which is used to identify an unreadable map."""
     maps: list[Map] = []
     unreadable: set[str] = set()
     for value, piece in values:
         if isinstance(value, dict):
             maps.append(_map_of(value, notes))
             continue
-        found = _UUID.search(piece)
-        if found is None:
+        match = _UUID.search(piece)
+        if match is None:
             complete = False
         else:
-            unreadable.add(found[1])
-        notes.append(f"map {found[1] if found else 'without a readable WWID'} could not be read")
-    once = distinct(tuple(maps), tuple(notes))
-    lost = unreadable - {found.uuid for found in once.maps}
-    return Topology(once.maps, frozenset(lost), complete, once.issues)
+            unreadable.add(match[1])
+        notes.append(f"map {match[1] if match else 'without a readable WWID'} could not be read")
+    topology = distinct(tuple(maps), tuple(notes))
+    lost = unreadable - {mpath.uuid for mpath in topology.maps}
+    return Topology(topology.maps, frozenset(lost), complete, topology.issues)
 
 
 def _map_of(value: Mapping[str, Any], notes: list[str]) -> Map:
@@ -302,65 +306,65 @@ def _each(values: Any, read: Callable[[Mapping[str, Any], list[str]], Built], no
 
 
 def _build(kind: type[Built], value: Mapping[str, Any], notes: list[str]) -> Built:
-    """One struct from the scalar fields of `value`; a field of another type keeps its default and is noted."""
+    """Build a struct from the scalar fields of `value`. A field of the wrong type keeps its default and adds a note."""
     fields: dict[str, str | int] = {}
     for member in msgspec.structs.fields(kind):
         if member.type not in (str, Whole) or member.name not in value:
             continue
-        found = value[member.name]
-        if member.type is Whole and type(found) is int and found.bit_length() < 64:
-            fields[member.name] = found
-        elif member.type is str and isinstance(found, str | int | float):
-            fields[member.name] = str(found).encode(errors="replace").decode()  # JSON can spell half a character
+        raw = value[member.name]
+        if member.type is Whole and type(raw) is int and raw.bit_length() < 64:
+            fields[member.name] = raw
+        elif member.type is str and isinstance(raw, str | int | float):
+            fields[member.name] = str(raw).encode(errors="replace").decode()  # JSON can encode a lone surrogate
         else:
-            notes.append(f"field {member.name} holds {type(found).__name__}")
+            notes.append(f"field {member.name} holds {type(raw).__name__}")
     return msgspec.convert(fields, type=kind)
 
 
 def parse_sizes(text: str) -> dict[str, int]:
-    """WWID to bytes from the answer to `SIZES_COMMAND`; lines that are none (`ok`, log lines) are skipped."""
+    """Parse the reply to `SIZES_COMMAND` into sizes in bytes by WWID, skipping other lines such as `ok` and log output."""
     sizes: dict[str, int] = {}
     for line in text.splitlines():
         wwid, bar, size = line.rpartition("|")
-        found = size_bytes(size)
-        if bar and found is not None:
-            sizes[intern(wwid.strip())] = found
+        in_bytes = size_bytes(size)
+        if bar and in_bytes is not None:
+            sizes[intern(wwid.strip())] = in_bytes
     return sizes
 
 
 @lru_cache(maxsize=1024)
 def size_bytes(text: str) -> int | None:
-    """Bytes of a size as the tools print it: `64M`, `1.5T` (1,024-based, one decimal below 10), so rounded."""
-    found = _SIZE.fullmatch(text.strip())
-    return None if found is None else int(float(found[1]) * 1024 ** (1 + "KMGTP".index(found[2])))
+    """Convert a rounded size such as `64M` or `1.5T` to bytes. The tools use powers of 1,024, with one decimal below 10."""
+    match = _SIZE.fullmatch(text.strip())
+    return None if match is None else int(float(match[1]) * 1024 ** (1 + "KMGTP".index(match[2])))
 
 
 @lru_cache(maxsize=1024)
 def size_range(text: str) -> tuple[int, int]:
-    """The smallest and the largest size in bytes that the tools print as this text; nothing is outside of it if it is no size."""
-    found = _SIZE.fullmatch(text.strip())
-    if found is None:
+    """Return the smallest and largest size in bytes that the tools print as `text`. Invalid text yields an unbounded range."""
+    match = _SIZE.fullmatch(text.strip())
+    if match is None:
         return 0, 2**63
-    unit = 1024 ** (1 + "KMGTP".index(found[2]))
-    half = 0.0501 if "." in found[1] else 0.501  # they count in single precision
-    return int((float(found[1]) - half) * unit), int((float(found[1]) + half) * unit)
+    unit = 1024 ** (1 + "KMGTP".index(match[2]))
+    half = 0.0501 if "." in match[1] else 0.501  # the tools calculate in single precision
+    return int((float(match[1]) - half) * unit), int((float(match[1]) + half) * unit)
 
 
 def parse_paths(text: str) -> dict[str, Seen]:
-    """What the daemon sees, by WWID, from the answer to `PATHS_COMMAND`; paths without a WWID are skipped."""
+    """Parse the reply to `PATHS_COMMAND` and group the paths by WWID. Paths without a WWID are skipped."""
     rows: dict[str, list[tuple[str, str, SeenPath]]] = {}
     for line in text.splitlines():
         fields = [part.strip() for part in line.split("|", 6)]
         if len(fields) == 7 and fields[0]:
             wwid, hcil, dev, size, in_map, serial, device = fields
-            told = SeenPath(hcil, size if size_bytes(size) else "", "" if serial == "[undef]" else serial, *_device(device))
-            rows.setdefault(intern(wwid), []).append((dev, in_map, told))
-    return {wwid: _seen(wwid, found) for wwid, found in rows.items()}
+            info = SeenPath(hcil, size if size_bytes(size) else "", "" if serial == "[undef]" else serial, *_device(device))
+            rows.setdefault(intern(wwid), []).append((dev, in_map, info))
+    return {wwid: _seen(wwid, lun_rows) for wwid, lun_rows in rows.items()}
 
 
 @lru_cache(maxsize=1024)
 def _device(text: str) -> tuple[str, str]:
-    """Vendor and product. Since 0.9.9 the revision follows them, after another comma."""
+    """Split the text into vendor and product, dropping the revision that follows another comma since 0.9.9."""
     vendor, _, rest = text.partition(",")
     product, comma, revision = rest.rpartition(",")
     return _told(vendor), _told(product if comma and len(revision.strip()) <= REVISION_LENGTH else rest)
@@ -372,25 +376,25 @@ def _told(text: str) -> str:
 
 
 def _seen(wwid: str, rows: list[tuple[str, str, SeenPath]]) -> Seen:
-    paths = {dev: told for dev, _, told in rows if dev not in ("", "-")}
+    paths = {dev: info for dev, _, info in rows if dev not in ("", "-")}
     first = rows[0][2]
     return Seen(
         wwid,
-        {dev: told.hcil for dev, told in paths.items()},
+        {dev: info.hcil for dev, info in paths.items()},
         any(in_map not in ("", "[orphan]") for _, in_map, _ in rows),
         first.vendor,
         first.product,
         size_bytes(first.size),
-        frozenset(told.size for *_, told in rows if told.size),
-        frozenset(told.serial for *_, told in rows if told.serial),
-        frozenset(told.product for *_, told in rows if told.product),
+        frozenset(info.size for *_, info in rows if info.size),
+        frozenset(info.serial for *_, info in rows if info.serial),
+        frozenset(info.product for *_, info in rows if info.product),
         paths,
     )
 
 
 @dataclass(frozen=True)
 class Live:
-    """One reading of the daemon; `pid` is its process."""
+    """One reading of multipathd: its pid, effective configuration, maps and visible paths."""
 
     pid: int
     config: Statement
@@ -404,16 +408,16 @@ class Live:
 
     @cached_property
     def names(self) -> Mapping[str, str]:
-        """The maps' names by WWID, in no order of meaning."""
+        """The name of each map by WWID, in arbitrary order."""
         return _names(self.maps)
 
     @cached_property
     def luns(self) -> Mapping[str, Mapping[str, str]]:
-        """What is in effect of each LUN's own section, by WWID."""
+        """The effective options of each LUN's own section, by WWID."""
         return self.config.luns()
 
     def named_otherwise(self, names: Mapping[str, str]) -> Mapping[str, str]:
-        """Those of these names, by WWID, whose map is there under another one."""
+        """Return the entries of `names` (by WWID) whose map exists under a different name."""
         return _otherwise(names, self.names)
 
 
