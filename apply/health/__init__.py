@@ -1,1 +1,1 @@
-"""From what is seen here to the cells that every node shows."""
+"""Local health monitoring: polls multipathd and sysfs, and derives the health cells that this node publishes."""

@@ -1,4 +1,4 @@
-"""Which expected paths of a LUN went with an adapter, and whether new ones stand in their place. Pure."""
+"""Detection of a replaced host adapter: which expected paths of a LUN went away with it, and which new paths replace them."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
@@ -12,11 +12,14 @@ from apply.host.path_identity import ANY, parse
 from store.codes.maps import BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED, SINGLE_PATH
 
 _SILENCED = (SINGLE_PATH, BELOW_MIN_PATHS, FEWER_THAN_PEERS, NO_OPTIMIZED)
-"""What any acceptance may declare to be right, beside the loss of paths."""
+"""The reasons that any acceptance may suppress in addition to the loss of paths."""
 
 
 class Replacement(NamedTuple):
-    """Paths by identity; `kept` are all that are expected afterwards. `obstacle` says why those that are `gone` must not be given up."""
+    """The path identities before and after a replacement.
+
+    `expected` are all paths that are expected afterwards. `obstacle`, if set, explains why the `gone` paths must stay expected.
+    """
 
     gone: list[str]
     new: list[str]
@@ -25,52 +28,56 @@ class Replacement(NamedTuple):
 
 
 def replacements(maps: Mapping[str, MapDetail], baselines: Mapping[str, Baseline], ports: Iterable[str]) -> dict[str, Replacement]:
-    """By WWID, the LUNs with paths through a port that is not among the host's `ports`, and that no path of any map goes through."""
-    there = {"", *map(_plain, ports), *(_port(path.id) for detail in maps.values() for path in detail.path_list)}
-    found = {wwid: _replacement(maps.get(wwid, MapDetail()), baselines[wwid], there) for wwid in sorted(baselines)}
-    return {wwid: each for wwid, each in found.items() if each is not None}
+    """Return, by WWID, the replacement for each LUN that expects paths through a removed port.
 
-
-def hiding_nothing(found: Replacement, reasons: Collection[str], peers: Sequence[int]) -> Replacement:
-    """With an obstacle if accepting would also end one of the cell's `reasons`, which nobody has looked at.
-
-    `peers` say how many paths other nodes have: while old and new ones count together, the cell does not tell that it has fewer.
+    A port counts as removed if it is not among the host's `ports` and no path of any map uses it.
     """
-    if len(found.kept) < (usual(peers) or 0):
+    present_ports = {"", *map(_plain, ports), *(_port(path.id) for detail in maps.values() for path in detail.path_list)}
+    by_wwid = {wwid: _replacement(maps.get(wwid, MapDetail()), baselines[wwid], present_ports) for wwid in sorted(baselines)}
+    return {wwid: change for wwid, change in by_wwid.items() if change is not None}
+
+
+def hiding_nothing(replacement: Replacement, reasons: Collection[str], peers: Sequence[int]) -> Replacement:
+    """Add an obstacle if accepting the replacement would also suppress one of the cell's `reasons`, which no admin has reviewed.
+
+    `peers` are the path counts of the other nodes. They are needed because the cell cannot report too few paths while it counts old
+    and new paths together.
+    """
+    if len(replacement.kept) < (usual(peers) or 0):
         reasons = (*reasons, FEWER_THAN_PEERS)
     hidden = ", ".join(code for code in _SILENCED if code in reasons)
-    if found.obstacle or not hidden:
-        return found
-    return found._replace(obstacle=f"that could also hide {hidden}; if its paths are right as they are: `pathmesh lun accept`")
+    if replacement.obstacle or not hidden:
+        return replacement
+    return replacement._replace(obstacle=f"that could also hide {hidden}; if its paths are right as they are: `pathmesh lun accept`")
 
 
 def _replacement(detail: MapDetail, baseline: Baseline, ports: Collection[str]) -> Replacement | None:
-    known = {*baseline.identities, *baseline.before}  # what is given up for a time would be expected again
-    gone = {name for name in known if _port(name) not in ports}
+    learned = {*baseline.identities, *baseline.before}  # temporarily dropped paths would become expected again
+    gone = {name for name in learned if _port(name) not in ports}
     if not gone:
         return None
-    later = {name for name in known if all(name in baseline.successors.get(each, ()) for each in gone)}
-    old_ports = {"", *map(_port, known - later)}
+    later = {name for name in learned if all(name in baseline.successors.get(lost, ()) for lost in gone)}
+    old_ports = {"", *map(_port, learned - later)}
     new = {path.id for path in detail.path_list if path.cls in USABLE and _port(path.id) not in old_ports}
     obstacle = ""
     if not new:
         obstacle = "it has no new path in their place; look at zoning and LUN masking for the new port"
     elif len(new) < len(gone):
         obstacle = f"{len(gone)} paths are gone and only {len(new)} came; if that is right: `pathmesh lun accept`"
-    elif not known.issuperset(detail.missing_paths):
+    elif not learned.issuperset(detail.missing_paths):
         obstacle = "it has no path to a configured portal, which would be given up too; bring that up first"
-    return Replacement(sorted(gone), sorted(new), sorted(known - gone | new), obstacle)
+    return Replacement(sorted(gone), sorted(new), sorted(learned - gone | new), obstacle)
 
 
 @lru_cache(maxsize=1024)
 def _port(name: str) -> str:
-    """The host's end of a path; empty if its identity does not tell."""
-    found = parse(name)
-    return _plain(found.initiator) if found.has_ends and found.initiator != ANY else ""
+    """Return the initiator port of a path, or an empty string if its identity does not contain one."""
+    identity = parse(name)
+    return _plain(identity.initiator) if identity.has_ends and identity.initiator != ANY else ""
 
 
 def _plain(port: str) -> str:
-    """One spelling: the kernel writes IPv6 addresses out, and NVMe names an FC port `nn-WWNN:pn-WWPN`."""
+    """Normalize a port name. The kernel writes IPv6 addresses in full, and NVMe names an FC port `nn-WWNN:pn-WWPN`."""
     port = port.lower().rpartition("pn-")[2]
     try:
         return hex(int(port, 16)) if port.startswith("0x") else str(ip_address(port.strip("[]").partition("%")[0]))

@@ -1,8 +1,9 @@
-"""Which paths a map should have here: learned from what was seen, grown by itself, shrunk only by a person.
+"""Path baselines: the set of paths that each map is expected to have on this node.
 
-A baseline belongs to one WWID on one node and outlives reboots. An identity enters it once it was usable for the learning time without
-a break; nothing leaves it but by an acceptance, which names the paths that are right from now on, or after the time that a person has set
-for paths that do not come back. An acceptance may expire: then all that was known before it is expected again.
+A baseline belongs to one WWID on one node and survives reboots. It grows automatically: a path identity is added once the path has
+been continuously usable for the learning window. It shrinks only by an admin's decision. Either an acceptance lists the paths that
+are correct from now on, or a path stays absent for longer than the configured time. If an acceptance expires, all paths that were
+known before it are expected again.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -16,11 +17,11 @@ from apply.multipathd.topology import clean
 from store.codes.entry import Code
 
 OFF_HOURS = 7 * 24
-"""So long what was learned of a LUN outlives its place in the configuration."""
+"""How long a baseline is retained after its LUN is removed from the configuration."""
 
 
 class Acceptance(msgspec.Struct, frozen=True):
-    """A person's word that exactly these paths are expected. `id` is the edit's dot; `expires` is in unix seconds, 0 = never."""
+    """An admin's statement that exactly these paths are expected. `id` is the edit's dot. `expires` is in unix seconds, 0 = never."""
 
     id: str
     identities: tuple[str, ...]
@@ -33,7 +34,7 @@ class Acceptance(msgspec.Struct, frozen=True):
 
 
 class DiskRecord(msgspec.Struct, frozen=True):
-    """What a node remembers of the disk behind a LUN, so that a restart does not hide a risk to its data.
+    """The stored record of the disk behind a LUN, so that a restart does not hide a risk to its data.
 
     `min_size` is the largest size in bytes on which the map and all its paths have agreed, or the lower bound of that size if multipathd
     rounded it. `size_edit` is the last size acceptance that was used. `serials` and `risks` are as the node last saw them.
@@ -46,14 +47,18 @@ class DiskRecord(msgspec.Struct, frozen=True):
 
 
 class Baseline(msgspec.Struct, frozen=True):
-    """The paths expected on one map.
+    """The expected paths of one map. The field names are stored.
 
-    `identities` is sorted and free of duplicates. `candidates` maps an identity to the unix second since which it has been usable.
-    `accepted` is the acceptance in force while nothing was learned beyond it; `before` what was known when an expiring acceptance came;
-    `applied` is the last acceptance's id, so that each is applied once. `absent` maps an identity to the number of hours in which it was
-    looked for and not found, and to the last of these (hours since 1970). `priority` is the highest that a path had that served I/O.
-    `agreed` is the number of paths that this node and all others knew last. `off` counts as `absent` does the hours in which the LUN was
-    not configured; None while it is. `successors` maps an identity that is not usable to those that came since it was last.
+    - `identities`: the expected paths, sorted and without duplicates.
+    - `candidates`: for each path that is not learned yet, the unix time since which it has been usable.
+    - `accepted`: the active acceptance. It is the baseline's `source` until more paths are learned.
+    - `before`: the paths that were known when an expiring acceptance was applied.
+    - `applied`: the id of the last acceptance, so that each is applied only once.
+    - `absent`: for each missing path, the number of hours in which a poll missed it, and the last such hour (hours since 1970).
+    - `priority`: the highest priority seen on a path that served I/O.
+    - `agreed`: the last path count on which this node and all others agreed.
+    - `off`: the hours in which the LUN was not configured, counted like `absent`. None while it is configured.
+    - `successors`: for each unusable path, the paths that were added since it was last usable.
     """
 
     identities: tuple[str, ...] = ()
@@ -70,32 +75,32 @@ class Baseline(msgspec.Struct, frozen=True):
 
     @property
     def accepts_non_optimized(self) -> bool:
-        """Whether the acceptance in force includes that none of the paths is optimized."""
+        """Whether the active acceptance also accepts that none of the paths is optimized."""
         return self.accepted is not None and self.accepted.non_optimized and self.source == "accepted"
 
     @property
     def source(self) -> str:
-        """`accepted` while the baseline is exactly what a person accepted, `learned` otherwise, `none` when it is empty."""
+        """`accepted` if the baseline is exactly the accepted set of paths, `none` if it is empty, and otherwise `learned`."""
         if self.accepted is not None and set(self.accepted.identities) == set(self.identities):
             return "accepted"
         return "learned" if self.identities else "none"
 
     def told_acceptance(self) -> ToldAcceptance | None:
-        """The acceptance in force as a cell tells it; None if there is none.
+        """Return the active acceptance in the cell's format, or None.
 
-        It stays in force when more was learned since: what it let go of is not expected again.
+        An acceptance stays active when more paths are learned, because the paths that it dropped do not become expected again.
         """
-        found = self.accepted
-        if found is None:
+        accepted = self.accepted
+        if accepted is None:
             return None
-        expires = found.expires if isfinite(found.expires) else 0.0  # no cell may hold an infinite number
-        return ToldAcceptance(clean(found.id), clean(found.by), clean(found.reason), expires, found.person)
+        expires = accepted.expires if isfinite(accepted.expires) else 0.0  # a cell must not contain an infinite number
+        return ToldAcceptance(clean(accepted.id), clean(accepted.by), clean(accepted.reason), expires, accepted.person)
 
 
 def observe(baseline: Baseline, usable: Collection[str], now: float, window: float) -> Baseline:
-    """Take note that `usable` are usable at `now` (unix seconds); what was so for `window` seconds enters the baseline (0 = at once).
+    """Record the paths that are `usable` at `now` (unix seconds), and learn those that have been so for `window` seconds.
 
-    A clock that was set back starts the wait anew instead of stretching it.
+    A window of 0 learns paths immediately. If the clock was set back, the window restarts instead of getting longer.
     """
     if baseline.successors and not baseline.successors.keys().isdisjoint(usable):
         baseline = msgspec.structs.replace(baseline, successors=_successors(baseline, usable, ()))
@@ -115,17 +120,20 @@ def observe(baseline: Baseline, usable: Collection[str], now: float, window: flo
 
 
 def _successors(baseline: Baseline, there: Collection[str], entering: Collection[str]) -> dict[str, tuple[str, ...]]:
-    """A path that was learned cannot be told from an old one later: so it is noted at those that were not `there` when it came."""
-    known = {*baseline.identities, *baseline.before}
-    new = set(entering) - known
-    return {name: found for name in known.difference(there) if (found := _union(baseline.successors.get(name, ()), new))}
+    """Record the `entering` paths as successors of each known path that is not `present`.
+
+    This must happen now, because a newly learned path cannot be distinguished from an old one later.
+    """
+    learned = {*baseline.identities, *baseline.before}
+    new = set(entering) - learned
+    return {name: later for name in learned.difference(there) if (later := _union(baseline.successors.get(name, ()), new))}
 
 
 def forget(baseline: Baseline, present: Collection[str], now: float, days: int) -> Baseline:
-    """Let go of what was not `present` for so many days (0 = never), while at least one of the expected paths is.
+    """Drop paths that have not been `present` for `days` days (0 = never), provided that at least one expected path is present.
 
-    Only hours in which this node looked are counted, each of them once: neither a node that was down nor a wall clock that was set to
-    another year makes a path forgotten.
+    Only hours in which this node polled are counted, each of them once. Neither downtime nor a jump of the wall clock can therefore
+    drop a path.
     """
     lost = [name for name in baseline.identities if name not in present]
     if not days or not lost:
@@ -140,41 +148,42 @@ def forget(baseline: Baseline, present: Collection[str], now: float, days: int) 
         return baseline
     identities = tuple(name for name in baseline.identities if name not in gone)
     return msgspec.structs.replace(
-        baseline, identities=identities, absent={name: known for name, known in absent.items() if name not in gone}
+        baseline, identities=identities, absent={name: count for name, count in absent.items() if name not in gone}
     )
 
 
 def prefer(baseline: Baseline, priority: int) -> Baseline:
-    """Take note of the priority of the best path that serves I/O now."""
+    """Record the priority of the best path that currently serves I/O, if it is the highest so far."""
     return msgspec.structs.replace(baseline, priority=priority) if priority > baseline.priority else baseline
 
 
 def rest(baseline: Baseline) -> Baseline:
-    """Wait anew for what was about to be learned: who does not look must not count the time as seen."""
+    """Restart the learning window of all candidates, because time without observation must not count as usable time."""
     return msgspec.structs.replace(baseline, candidates={}) if baseline.candidates else baseline
 
 
 def to_keep(baseline: Baseline, kept: Baseline) -> Baseline:
-    """What must be durable of a baseline at once, where `kept` is: all but waits that began since, which a restart only begins anew.
+    """Return the part of a baseline that must be persisted immediately, given the `stored` version.
 
-    The end of a wait that is kept cannot be put off: a restart would count the time in which the path had failed. The others go with
-    it, or each further path that fails would cost a write.
+    Candidates that appeared since are omitted, because a restart merely begins their learning window again. A stored candidate that
+    has failed must be removed immediately, or a restart would count its downtime as usable time. All other candidates are removed
+    with it, so that further path failures do not cost a write each.
     """
-    waits = {name: start for name, start in kept.candidates.items() if name not in baseline.identities}
-    return msgspec.structs.replace(baseline, candidates=waits if waits.items() <= baseline.candidates.items() else {})
+    pending = {name: start for name, start in kept.candidates.items() if name not in baseline.identities}
+    return msgspec.structs.replace(baseline, candidates=pending if pending.items() <= baseline.candidates.items() else {})
 
 
 def adopt(baseline: Baseline, known: Collection[str]) -> Baseline:
-    """Take over what peers remember of this node's paths, after it lost its own memory. An acceptance in force wins over memories."""
+    """Merge the paths that peers remember for this node after it lost its baseline. An active acceptance takes precedence."""
     if baseline.accepted is not None or set(known) <= set(baseline.identities):
         return baseline
     return msgspec.structs.replace(baseline, identities=_union(baseline.identities, known))
 
 
 def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
-    """Apply an acceptance once. One that has expired already changes nothing but is remembered.
+    """Apply an acceptance once. An acceptance that has already expired is only recorded as applied.
 
-    The end of the one in force is followed: it is another wall time once the clock was set.
+    The expiry of the active acceptance is kept up to date, because its wall time changes when the clock is set.
     """
     if baseline.applied == acceptance.id:
         if baseline.accepted is None or baseline.accepted.expires == acceptance.expires:
@@ -188,17 +197,17 @@ def accept(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
 
 
 def expire(baseline: Baseline, now: float) -> Baseline:
-    """Expect again all that was known, once an acceptance has run out."""
+    """Restore the previously expected paths if the active acceptance has expired."""
     if baseline.accepted is None or not baseline.accepted.expires or baseline.accepted.expires > now:
         return baseline
     return msgspec.structs.replace(baseline, identities=_union(baseline.identities, baseline.before), accepted=None, before=())
 
 
 def ended(baselines: Mapping[str, Baseline], configured: Collection[str], accepted: Collection[str], now: float) -> dict[str, Baseline]:
-    """The baselines without those of LUNs that have not been `configured` for a week: whoever comes back later begins anew.
+    """Drop the baselines of LUNs that have not been `configured` for a week. A LUN that is added again later starts afresh.
 
-    As in `forget`, hours count in which this node looked. Which acceptance was applied stays known as long as that is among `accepted`:
-    it was of the former life.
+    As in `forget_absent_paths`, only hours in which this node polled are counted. While the LUN is in `accepted`, the id of its
+    applied acceptance is retained, so that the old acceptance is not applied to the new baseline.
     """
     result = {}
     for name, baseline in baselines.items():
@@ -216,7 +225,7 @@ def ended(baselines: Mapping[str, Baseline], configured: Collection[str], accept
 
 
 def agree(baseline: Baseline, peers: Sequence[int]) -> Baseline:
-    """Take note of the number of paths, if all peers know as many: who differs later can tell whether it is the one that changed."""
+    """Record the path count if all peers have the same count. If counts differ later, this shows which node has changed."""
     size = len(baseline.identities)
     if not peers or size == baseline.agreed or any(peer != size for peer in peers):
         return baseline
@@ -224,7 +233,7 @@ def agree(baseline: Baseline, peers: Sequence[int]) -> Baseline:
 
 
 class Compared(Enum):
-    """How the number of a map's paths here stands against the other nodes'."""
+    """How a map's path count on this node compares with the counts on the other nodes."""
 
     ALIKE = "as many, or nothing to say"
     FEWER = "fewer: a node cannot have learned a path that was missing from the start"
@@ -233,7 +242,10 @@ class Compared(Enum):
 
 
 def compare(size: int, agreed: int, peers: Sequence[int]) -> Compared:
-    """Who differs from most nodes is named. Without such a majority, as of two nodes, it is the one that changed since all agreed."""
+    """Compare this node's path count with its peers', and flag the node if it differs from the majority.
+
+    Without a majority, for example with two nodes, flag the node whose count has changed since all nodes agreed.
+    """
     half = (1 + len(peers)) / 2
     if sum(peer > size for peer in peers) > half:
         return Compared.FEWER
@@ -249,17 +261,17 @@ def compare(size: int, agreed: int, peers: Sequence[int]) -> Compared:
 
 
 def usual(sizes: Sequence[int]) -> int | None:
-    """The number that most have, of several the smallest; None if there are none."""
+    """Return the most common count, the smallest in case of a tie, or None if there are no counts."""
     return max(sorted(set(sizes)), key=list(sizes).count, default=None)
 
 
 def encode(baseline: Baseline) -> bytes:
-    """The baseline as it is stored."""
+    """Serialize a baseline for storage."""
     return msgspec.msgpack.encode(baseline, order="deterministic")
 
 
 def decode(data: bytes) -> Baseline | None:
-    """The baseline of `encode`; None for anything else: what it said is lost."""
+    """Deserialize a stored baseline. Return None if the data is invalid, in which case the baseline is lost."""
     try:
         return msgspec.msgpack.decode(data, type=Baseline)
     except msgspec.MsgspecError:

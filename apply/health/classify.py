@@ -1,7 +1,8 @@
-"""The class of a path and the state of a map, as tables.
+"""The rules that classify a path and derive the state of a map from its paths.
 
-Two failures of reading are worth more than the rest: multipathd counts standby paths as up although they serve no I/O, and a map's own
-`dm_st` stays `active` with every path dead. So a map's state comes from its paths alone, and a path's from all its words together.
+Two of multipathd's values are misleading. It counts standby paths as up although they serve no I/O, and a map's `dm_st` stays
+`active` when every path is dead. A map's state is therefore derived from its paths alone, and a path's class from all of its state
+fields together.
 """
 
 import enum
@@ -32,29 +33,29 @@ from store.codes.maps import (
 )
 
 TRANSIENT_SECONDS = 30.0
-"""How long a path whose check is under way keeps its former class. Longer than any sane checker timeout hides a dead path longer."""
+"""How long a path keeps its previous class while it is being checked. Exceeding a sane checker timeout would only hide dead paths."""
 SUSPENDED_SECONDS = 30.0
-"""How long a map may be suspended (a table is being loaded) before that counts as a fault."""
+"""How long a map may be suspended for a table load before that counts as a problem."""
 
 
 class PathClass(enum.StrEnum):
-    """What a path is worth."""
+    """The usability of a path."""
 
     ACTIVE = "active"  # serves I/O
     STANDBY = "standby"  # usable after a failover of the array, not optimized
     MARGINAL = "marginal"  # serves I/O, with errors
-    TRANSIENT = "transient"  # being checked, nothing known of it before
-    SUSPECT = "suspect"  # not usable as far as anyone knows
+    TRANSIENT = "transient"  # being checked, with no previous class
+    SUSPECT = "suspect"  # not known to be usable
     FAILED = "failed"
 
 
 USABLE = frozenset({PathClass.ACTIVE, PathClass.STANDBY, PathClass.MARGINAL})
 SERVING = frozenset({PathClass.ACTIVE, PathClass.MARGINAL})
-"""What I/O goes by now; standby paths take none until the array fails over."""
+"""The classes of paths that carry I/O now. Standby paths carry none until the array fails over."""
 
 
 class MapState(enum.StrEnum):
-    """The state of a map that is there; `PENDING` while nothing but unfinished first checks is known."""
+    """The state of an existing map. It is `PENDING` while the first path checks are still running."""
 
     HEALTHY = "healthy"
     PENDING = "pending"
@@ -63,7 +64,7 @@ class MapState(enum.StrEnum):
 
 
 class Redundancy(enum.StrEnum):
-    """How much may still fail."""
+    """The remaining path redundancy of a map."""
 
     FULL = "full"
     REDUCED = "reduced"
@@ -72,16 +73,16 @@ class Redundancy(enum.StrEnum):
 
 
 _AT_REST = frozenset({"idle", "running"})
-"""The daemon's own words for having read its files and made its maps (`show daemon`)."""
+"""The statuses in `show daemon` that mean that multipathd has read its configuration and created its maps."""
 _FAILED_CHECKS = frozenset({"faulty", "i/o timeout"})
 _SUSPECT_CHECKS = frozenset({"shaky", "delayed"})
 _UNFINISHED_CHECKS = frozenset({"undef", "i/o pending"})
 
 
 def path_class(path: Path) -> tuple[PathClass, MaybeCode]:
-    """The class of one path from its words alone, and the reason code of what is wrong with it (empty if nothing is).
+    """Classify a path by its state fields alone. Return its class and the reason code of its problem, which may be empty.
 
-    Failure is judged first: a dead path is never usable because it is marginal too. A word that nobody knows makes a path suspect.
+    Failure is checked first, so a dead path that is also marginal never counts as usable. An unknown state makes a path suspect.
     """
     if path.dev in ("", "-") or path.dev_t == "#:#":
         return PathClass.FAILED, PATH_PHANTOM
@@ -103,27 +104,27 @@ def path_class(path: Path) -> tuple[PathClass, MaybeCode]:
     return (PathClass.ACTIVE, "") if path.chk_st == "ready" else (PathClass.STANDBY, "")
 
 
-def path_classes(found: Map) -> frozenset[PathClass]:
-    """The classes that the paths of a map have."""
-    return frozenset(path_class(path)[0] for _, path in found.paths())
+def path_classes(mpath: Map) -> frozenset[PathClass]:
+    """Return the classes of a map's paths."""
+    return frozenset(path_class(path)[0] for _, path in mpath.paths())
 
 
-def is_usable(found: Map) -> bool:
-    """Whether any path of a map can serve I/O, now or after a failover."""
-    return has_path(found, USABLE)
+def is_usable(mpath: Map) -> bool:
+    """Return whether any path of a map can serve I/O, now or after a failover."""
+    return has_path(mpath, USABLE)
 
 
-def has_path(found: Map, classes: frozenset[PathClass]) -> bool:
-    """Whether a map has a path of one of these classes; of most maps the first one tells."""
-    groups = found.path_groups
+def has_path(mpath: Map, classes: frozenset[PathClass]) -> bool:
+    """Return whether a map has a path in one of `classes`. The first path is tried separately because it usually matches."""
+    groups = mpath.path_groups
     if groups and groups[0].paths and path_class(groups[0].paths[0])[0] in classes:
         return True
-    return not classes.isdisjoint(path_classes(found))
+    return not classes.isdisjoint(path_classes(mpath))
 
 
 @dataclass(frozen=True)
 class PathMemory:
-    """What was last known of a path, and since when (monotonic seconds) only unfinished checks are seen."""
+    """The last definite class of a path, and since when (monotonic seconds) its checks have been unfinished."""
 
     known: PathClass | None
     transient_since: float | None = None
@@ -133,21 +134,24 @@ _SETTLED = {cls: PathMemory(cls) for cls in PathClass}
 
 
 def settle(seen: PathClass, memory: PathMemory | None, now: float) -> tuple[PathClass, PathMemory]:
-    """The class to show: an unfinished check keeps the former class for 30 s, then the path is suspect."""
+    """Return the class to report and the updated memory.
+
+    During an unfinished check, a path keeps its previous class for `TRANSIENT_SECONDS` and then becomes suspect.
+    """
     if seen is not PathClass.TRANSIENT:
         return seen, _SETTLED[seen]
-    known = memory.known if memory else None
+    previous = memory.known if memory else None
     since = memory.transient_since if memory and memory.transient_since is not None else now
     if now - since >= TRANSIENT_SECONDS:
-        return PathClass.SUSPECT, PathMemory(known, since)
-    return known or PathClass.TRANSIENT, PathMemory(known, since)
+        return PathClass.SUSPECT, PathMemory(previous, since)
+    return previous or PathClass.TRANSIENT, PathMemory(previous, since)
 
 
 class PathExpectation(Struct, frozen=True):
-    """How many paths a map should have here.
+    """The number of paths that a map should have on this node.
 
-    `count` None = no expectation. `explicit`: a person named the number, so fewer than `min_paths` may be right.
-    `names` are the identities behind the count, if they are known.
+    `count` is None if there is no expectation. `explicit` means that an admin set the count, so fewer than `min_paths` may be
+    correct. `names` are the identities of the expected paths, if known.
     """
 
     count: int | None
@@ -159,7 +163,7 @@ class PathExpectation(Struct, frozen=True):
 
 
 class Verdict(Struct, frozen=True):
-    """The state of a map, why, and what is left of its redundancy."""
+    """The state of a map, the reasons for it, and the remaining redundancy."""
 
     state: MapState
     reasons: tuple[Code, ...]
@@ -176,10 +180,11 @@ def map_verdict(
     unsafe: Collection[Code] = (),
     optimized: bool = True,
 ) -> Verdict:
-    """Judge a map by the classes of its paths. `faults` are the path reasons, `present` the identities of all paths of the map.
+    """Diagnose a map from the classes of its paths.
 
-    `unsafe` are reasons for which it must not be used although its paths work. `optimized`: whether one of those that serve I/O leads to
-    the controller that owns the LUN.
+    `faults` are the reason codes of the paths, and `present` the identities of all paths in the map. `unsafe` are reasons why the
+    map must not be used although its paths work. `optimized` is True if a path that serves I/O leads to the controller that owns
+    the LUN.
     """
     usable = sum(1 for c in classes if c in USABLE)
     reasons = [*unsafe, *dict.fromkeys(faults)]
@@ -201,7 +206,7 @@ def map_verdict(
 
 
 def _without_io(classes: Sequence[PathClass], reasons: Sequence[Code], unsafe: bool) -> Verdict:
-    """A map by which no I/O goes now."""
+    """Diagnose a map that has no path that serves I/O."""
     standby = PathClass.STANDBY in classes
     if PathClass.TRANSIENT in classes and not unsafe and (standby or set(classes) == {PathClass.TRANSIENT}):
         return Verdict(MapState.PENDING, (PATHS_SETTLING,), Redundancy.NONE)
@@ -209,7 +214,7 @@ def _without_io(classes: Sequence[PathClass], reasons: Sequence[Code], unsafe: b
 
 
 def _unexplained(usable: int, visible: int, expected: PathExpectation, reasons: Sequence[Code]) -> bool:
-    """Whether paths are missing that neither a name nor a fault accounts for."""
+    """Return whether paths are missing that neither a lost identity nor another reason accounts for."""
     if expected.count is None or usable >= expected.count or (expected.fewer_than_peers and not expected.names):
         return False
     return not reasons or (visible < expected.count and PATH_LOST not in reasons)
@@ -232,17 +237,17 @@ def _redundancy(usable: int, visible: int, expected: PathExpectation) -> Redunda
 
 
 def is_at_rest(doing: str) -> bool:
-    """Whether the daemon does its daily round, by its own word: else it starts, or reads its files. Who says nothing does nothing else."""
+    """Return whether the daemon's status means normal operation rather than startup or a reconfigure. An empty status does."""
     words = doing.split()
     return not words or words[0] in _AT_REST
 
 
-def queueing(found: Map) -> str:
-    """What happens to I/O without paths: `on` (hangs), `retry` (hangs for a while), `off` or `none` (fails).
+def queueing(mpath: Map) -> str:
+    """Return how the map treats I/O without paths: `on` (queues), `retry` (queues for a while), `off` or `none` (fails).
 
-    Where nothing is configured multipathd leaves the map as it was: then its features tell.
+    If queueing is not configured, multipathd leaves the map unchanged, so the map's features decide.
     """
-    if found.queueing.endswith((" chk", " sec")):
+    if mpath.queueing.endswith((" chk", " sec")):
         return "retry"
-    unset = "on" if found.queues else "none"
-    return {"on": "on", "off": "off"}.get(found.queueing, unset)
+    unset = "on" if mpath.queues else "none"
+    return {"on": "on", "off": "off"}.get(mpath.queueing, unset)

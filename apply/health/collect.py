@@ -1,4 +1,4 @@
-"""The collector: asks this node's daemon, keeps the learned baselines, and hands out the node's cells."""
+"""The health collector, which polls multipathd and sysfs, persists the path baselines, and returns this node's cells."""
 
 import asyncio
 import contextlib
@@ -43,13 +43,13 @@ from store.worker_thread import Worker
 
 BASELINES = "baseline"
 NON_OPTIMIZED = "non-optimized"
-"""The option of an acceptance that says that having no optimized path was accepted too."""
+"""The acceptance option that records that having no optimized path was also accepted."""
 WAITS_SECONDS = 60.0
-"""So often it is kept since when paths wait to be learned: a path that flaps must not cost a flush at each poll."""
+"""How often the start times of candidate paths are persisted. A flapping path must not cause a disk flush on every poll."""
 
 
 class DeviceFacts(PathFacts, Protocol):
-    """What the kernel knows of devices."""
+    """The kernel's information about block devices and iSCSI sessions."""
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]: ...
 
@@ -61,11 +61,11 @@ class DeviceFacts(PathFacts, Protocol):
 
 
 class Context(Struct, frozen=True):
-    """What the rest of the node knows at the time of a poll.
+    """The inputs that the rest of the agent supplies for a poll.
 
-    `acceptances` are the acknowledged paths of this node's LUNs by WWID; `allowed_since` (unix seconds) says when a WWID entered the
-    allow-list; `peer_sizes` how many paths other nodes expect of it, and `peer_priorities` the highest priority that one of them knows;
-    `learning` is False in maintenance and shortly after boot.
+    The mappings are keyed by WWID. `acceptances` are the accepted paths of this node's LUNs. `allowed_since` is when a LUN entered
+    the allow-list (unix seconds). `peer_sizes` are the path counts that other nodes expect, and `peer_priorities` the highest
+    priority that any of them knows. `learning` is False during maintenance and shortly after boot.
     """
 
     node: str
@@ -82,7 +82,7 @@ class Context(Struct, frozen=True):
 
 
 def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
-    """The acceptance in an `ack/<node>/<wwid>` section that the edit `dot` wrote."""
+    """Parse the acceptance in an `ack/<node>/<wwid>` section, which was written by the edit `dot`."""
     expires = options.get("expires", "")
     identities = tuple(line for line in options.get("paths", "").splitlines() if line)
     seconds = float(expires) if expires.replace(".", "", 1).isdecimal() else 0.0
@@ -92,8 +92,10 @@ def acceptance_of(options: Mapping[str, str], dot: str) -> Acceptance:
 
 
 class HealthCollector:
-    """Polls one host. `context` is asked once a poll; `monotonic` and `wall` give seconds; `devices` looks at the real host,
-    `nvme` gives its native NVMe subsystems; `conversation` is that of `Questions`, without one the client is asked.
+    """Polls the health of one host.
+
+    `context` is called once per poll. `monotonic` and `wall` return seconds. `devices` inspects the real host, and `nvme` returns
+    its native NVMe subsystems. `conversation` is passed to `DaemonPoller` and defaults to using `client` directly.
     """
 
     def __init__(
@@ -112,7 +114,7 @@ class HealthCollector:
     ) -> None:
         self._client = client
         self._questions = Questions(conversation or (lambda: contextlib.nullcontext(client)), readings or Readings())
-        self._worker = Worker("health")  # its own: a read of sysfs may hang
+        self._worker = Worker("health")  # a dedicated thread, because a sysfs read may hang
         weakref.finalize(self, self._worker.end)
         self._records = records
         self._context = context
@@ -130,46 +132,46 @@ class HealthCollector:
         self._memory = Memory()
         self._outside = OutsidePaths()
         self._idle: frozenset[IscsiSession] = frozenset()
-        """The sessions without a disk at the last poll: one that has just logged in is still being scanned."""
+        """The sessions that had no disk in the last poll. A session that has just logged in may still be scanning."""
         self._bare: tuple[IscsiSession, ...] = ()
-        """Those that were so twice in a row."""
+        """The sessions that had no disk in two consecutive polls."""
         self._baselines: dict[str, Baseline] | None = None
         self._behind: dict[str, Baseline] = {}
-        """What the records hold of those baselines of which they lack a wait."""
+        """The stored version of each baseline whose candidates are not fully persisted yet."""
         self._caught_up = monotonic()
         self._facts: tuple[object, list[Cell]] = (None, [])
-        """The cells of the node's facts, after what they were made from."""
+        """The inputs of the node's facts cells, and the cells built from them."""
         self._applied: tuple[ApplyOutcome, Cell] | None = None
         self._lost: tuple[str, ...] = ()
-        """The LUNs of which it could not be read, at the start, which paths had been learned."""
+        """The LUNs whose stored baselines were unreadable at startup."""
 
     @property
     def facts(self) -> DaemonFacts:
-        """What the last poll learned of the daemon."""
+        """The state of the daemon in the last poll."""
         return self._questions.facts
 
     async def poll(self) -> list[Cell]:
-        """The cells of this node now: its maps, its apply state, its facts.
+        """Return this node's current cells: its maps, its apply state and its facts.
 
-        Never raises for what the daemon does or does not say, nor because the learned paths cannot be read or kept: then nothing is
-        learned, and the facts say so.
+        Never raises because of the daemon's replies or their absence. If the baselines cannot be loaded or stored, nothing is
+        learned and the facts report the error.
         """
         async with self._one_at_a_time:
             return await self._poll(self._context())
 
     async def _poll(self, context: Context) -> list[Cell]:
         now, wall = self._monotonic(), self._wall()
-        self._told = told = await self._questions.ask(now, wall)
+        self._told = replies = await self._questions.ask(now, wall)
         view = HostView(
             node=context.node,
             now=now,
             wall=wall,
             model=context.model,
             expected=context.expected,
-            topology=told.topology,
-            failure=told.failure,
-            seen=told.seen,
-            sizes=told.sizes,
+            topology=replies.topology,
+            failure=replies.failure,
+            seen=replies.seen,
+            sizes=replies.sizes,
             facts=self._devices,
             outcome=context.outcome,
             allowed_since=context.allowed_since,
@@ -177,14 +179,14 @@ class HealthCollector:
             peer_priorities=context.peer_priorities,
             flap_failures=context.flap_failures,
             disk_acceptances=context.disk_acceptances,
-            learning=context.learning and told.fresh,
+            learning=context.learning and replies.fresh,
             doing=self.facts.doing,
             answered=self.facts.answered,
         )
-        view, derived, fault = await self._derived(view, context.acceptances)
+        view, derived, error = await self._derived(view, context.acceptances)
         self._memory = derived.memory
-        nvme = await self._observe_nvme(view, context.acceptances, learning=context.learning and not fault)
-        cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, fault)]
+        nvme = await self._observe_nvme(view, context.acceptances, learning=context.learning and not error)
+        cells = [*derived.cells, *nvme, *self._facts_cells(view, derived.truncated, error)]
         return [*cells, self._apply_cell(context.outcome, view.wall)] if context.outcome else cells
 
     def _apply_cell(self, outcome: ApplyOutcome, wall: float) -> Cell:
@@ -193,32 +195,35 @@ class HealthCollector:
         return replace(self._applied[1], observed_at=wall)
 
     def device_names(self) -> dict[str, str]:
-        """What this host calls its devices, as of the last poll, and the WWID of the LUN behind each: maps, their numbers, and paths.
+        """Return the WWID behind each device name of the last poll: map names, `dm-N` names and path devices.
 
-        Nothing while the daemon does not answer: names move from one LUN to another.
+        The result is empty while the daemon does not respond, because names can move from one LUN to another.
         """
-        told = self._told
-        if told.topology is None or told.failure or not told.fresh:
+        replies = self._told
+        if replies.topology is None or replies.failure or not replies.fresh:
             return {}
-        names = {dev: wwid for wwid, seen in told.seen.items() for dev in seen.hcil}
-        names |= {path.dev: found.uuid for found in told.topology.maps for _, path in found.paths()}
-        return names | {name: found.uuid for found in told.topology.maps for name in (found.sysfs, found.name) if name}
+        names = {dev: wwid for wwid, lun_paths in replies.seen.items() for dev in lun_paths.hcil}
+        names |= {path.dev: mpath.uuid for mpath in replies.topology.maps for _, path in mpath.paths()}
+        return names | {name: mpath.uuid for mpath in replies.topology.maps for name in (mpath.sysfs, mpath.name) if name}
 
     async def tools_version(self) -> Version | None:
-        """The release of multipath-tools here, to render for: the one last read, or else asked for now; None if the daemon does not say.
+        """Return the multipath-tools version to render for, querying the daemon if necessary. None means that it reports none.
 
-        Raises MultipathdError: then it is not known which configuration these tools take, and nothing may be written.
+        Raises MultipathdError. The configuration that the tools accept is then unknown, so nothing may be written.
         """
         return self.facts.version or await read_version(self._client)
 
     async def _derived(self, view: HostView, acceptances: Mapping[str, Acceptance]) -> tuple[HostView, Derived, str]:
-        """The view with what the kernel knows, the cells, and why what was learned could not be kept, if so: the next poll tries again."""
+        """Return the inputs with the kernel's data added, the derived cells, and a message if the baselines could not be persisted.
+
+        The next poll retries after such an error.
+        """
         try:
             before = await self._known_baselines()
         except PathmeshError as error:
             return *await self._worker.run(self._look_and_derive, replace(view, learning=False), {}), error.message
-        known = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
-        view, derived = await self._worker.run(self._look_and_derive, view, known)
+        current = _accepted(_of_today(before, view, acceptances), acceptances, view.wall)
+        view, derived = await self._worker.run(self._look_and_derive, view, current)
         try:
             await self._remember(before, dict(derived.baselines))
         except PathmeshError as error:
@@ -226,19 +231,19 @@ class HealthCollector:
         return view, derived, ""
 
     def _look_and_derive(self, view: HostView, baselines: Mapping[str, Baseline]) -> tuple[HostView, Derived]:
-        """All that blocks, in one go: a change of threads is dear."""
+        """Do all blocking work of a poll in one call, because switching threads is expensive."""
         view = self._looked_at(view)
         return view, derive(view, self._memory, baselines)
 
     async def _observe_nvme(self, view: HostView, acceptances: Mapping[str, Acceptance], *, learning: bool) -> list[Cell]:
-        """The cells of the native NVMe subsystems. Their controllers are learned as a LUN's paths are."""
+        """Return the cells of the native NVMe subsystems. Their controllers are learned like the paths of a LUN."""
         if self._baselines is None:
-            return []  # they could not be read: nothing may be written in their place, and nothing be called healthy
+            return []  # the baselines could not be loaded, so neither overwrite them nor report anything as healthy
         before = self._baselines
         if not self._subsystems and not nvme_baselines(beyond(before, view.model.enabled)):
             return []
         after = learn_nvme(before, self._subsystems, acceptances, view.model.settings, view.wall, learning=learning)
-        with contextlib.suppress(PathmeshError):  # tried again with the next poll; until then it is not in force
+        with contextlib.suppress(PathmeshError):  # the update takes effect only when a later poll has stored it
             await self._remember(before, after)
         observed = observe_nvme(self._subsystems, self._baselines, self._nvme_memory, view.now, view.wall)
         self._nvme_memory = observed.memory
@@ -248,22 +253,22 @@ class HealthCollector:
         return [as_shown(cell, self._nvme_shown[cell.id], view.wall) for cell in observed.cells]
 
     async def lost(self) -> bool:
-        """Whether some of what was learned before the start cannot be read. PathmeshError if the records cannot be asked at all."""
+        """Return whether any stored baseline was unreadable at startup. Raises PathmeshError if the records cannot be loaded."""
         async with self._one_at_a_time:
             await self._known_baselines()
         return bool(self._lost)
 
     async def adopt(self, known: Mapping[str, tuple[str, ...]]) -> None:
-        """Take over the baselines that peers remember of this node, by WWID, after it lost its own."""
+        """Merge the baselines (by WWID) that peers remember for this node after it has lost its own."""
         async with self._one_at_a_time:
             before = await self._known_baselines()
-            grown = {wwid: adopt(before.get(wwid, Baseline()), identities) for wwid, identities in known.items()}
-            await self._remember(before, {**before, **grown})
+            merged = {wwid: adopt(before.get(wwid, Baseline()), identities) for wwid, identities in known.items()}
+            await self._remember(before, {**before, **merged})
 
     def _looked_at(self, view: HostView) -> HostView:
-        """The view with what the kernel knows: sizes where it has the map (the daemon rounds them), and the attached disks.
+        """Return the inputs with the kernel's data added: the attached disks, and exact sizes in place of the daemon's rounded ones.
 
-        The map's size is read before those of its paths: one that is resized meanwhile looks too small, and never too large.
+        A map's size is read before the sizes of its paths, so a concurrent resize can make the map appear too small but never too large.
         """
         exact = self._devices.map_sizes(view.topology.devices) if view.topology else {}
         sizes, paths = {**view.sizes, **exact} if exact else view.sizes, {}
@@ -273,12 +278,12 @@ class HealthCollector:
         self._subsystems = self._nvme()
         self._visible = visible_luns(view.seen, view.model.luns, view.facts)
         sessions = self._devices.sessions()
-        idle = frozenset(session for session in sessions if not session.disks)
-        self._bare, self._idle = tuple(sorted(idle & self._idle)), idle
-        ways = frozenset((session.target, session.portal) for session in sessions)
+        diskless = frozenset(session for session in sessions if not session.disks)
+        self._bare, self._idle = tuple(sorted(diskless & self._idle)), diskless
+        endpoints = frozenset((session.target, session.portal) for session in sessions)
         disks = self._devices.attached_disks()
         outside = self._outside.update(disks, view.topology, self._devices.path_size, view.now)
-        return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=ways)
+        return replace(view, sizes=sizes, path_sizes=paths, outside_map=outside, attached=frozenset(disks.values()), sessions=endpoints)
 
     def _facts_cells(self, view: HostView, truncated: int, fault: str) -> list[Cell]:
         notes = [*self._notes()] if self.facts.state not in ("running", "busy") else []
@@ -296,49 +301,49 @@ class HealthCollector:
         if len(visible) > MOST:
             notes.append(f"{len(visible) - MOST} more LUNs are visible")
         facts, wall = self.facts, view.wall
-        grounds = (facts, notes, visible)
-        if facts.state != "running" or grounds != self._facts[0]:
-            self._facts = (grounds, [facts_cell(facts, tuple(notes), visible[:PER_CELL], wall), *more_cells(visible, wall)])
+        inputs = (facts, notes, visible)
+        if facts.state != "running" or inputs != self._facts[0]:
+            self._facts = (inputs, [facts_cell(facts, tuple(notes), visible[:PER_CELL], wall), *more_cells(visible, wall)])
         return [replace(cell, observed_at=wall) for cell in self._facts[1]]
 
     async def baselines(self) -> dict[str, Baseline]:
-        """What is expected here, by WWID or NQN."""
+        """Return this node's baselines by WWID or NQN."""
         async with self._one_at_a_time:
             return dict(await self._known_baselines())
 
     async def _known_baselines(self) -> dict[str, Baseline]:
         if self._baselines is None:
             stored = await self._records.load(BASELINES)
-            found = {intern(wwid): decode(data) for wwid, data in stored.items()}
-            self._lost = tuple(sorted(wwid for wwid, baseline in found.items() if baseline is None))
-            self._baselines = {wwid: Baseline() if baseline is None else baseline for wwid, baseline in found.items()}
+            decoded = {intern(wwid): decode(data) for wwid, data in stored.items()}
+            self._lost = tuple(sorted(wwid for wwid, baseline in decoded.items() if baseline is None))
+            self._baselines = {wwid: Baseline() if baseline is None else baseline for wwid, baseline in decoded.items()}
         return self._baselines
 
     async def _remember(self, before: Mapping[str, Baseline], after: dict[str, Baseline]) -> None:
-        """Keep what changed; durable before it is shown, so no restart forgets a path that was announced as expected."""
+        """Persist the changed baselines before they are reported, so that a restart never forgets a path announced as expected."""
         now = self._monotonic()
         due = now - self._caught_up >= WAITS_SECONDS
         if before == after and not due:
             self._baselines = after
             return
-        changed, behind = {}, {}
+        changed, lagging = {}, {}
         for wwid, baseline in after.items():
-            kept = self._behind.get(wwid) or before.get(wwid)
-            needed = baseline if due or kept is None or kept is baseline else to_keep(baseline, kept)
-            if needed != kept:
+            stored = self._behind.get(wwid) or before.get(wwid)
+            needed = baseline if due or stored is None or stored is baseline else to_keep(baseline, stored)
+            if needed != stored:
                 changed[wwid] = encode(needed)
             if needed != baseline:
-                behind[wwid] = needed
+                lagging[wwid] = needed
         gone = before.keys() - after.keys()
         if changed or gone:
             await self._records.change(BASELINES, changed, gone)
-        self._baselines, self._behind = after, behind
+        self._baselines, self._behind = after, lagging
         if due:
             self._caught_up = now
 
 
 def _of_today(baselines: Mapping[str, Baseline], view: HostView, acceptances: Collection[str]) -> dict[str, Baseline]:
-    """What was learned, without what belongs to a former life of a LUN. Nobody configures a subsystem, so all of theirs stays."""
+    """Return the baselines without those of long-removed LUNs. NVMe subsystems are never configured, so theirs are all retained."""
     configured = view.model.enabled
     if configured.issuperset(baselines) and not any(map(attrgetter("off"), baselines.values())):
         return dict(baselines)
@@ -354,10 +359,10 @@ def _accepted(baselines: Mapping[str, Baseline], acceptances: Mapping[str, Accep
 
 
 def _bare_note(bare: Sequence[IscsiSession]) -> str:
-    shown = listed([f"{session.target} at {session.portal}" for session in bare], 3)
-    return f"{SESSION_WITHOUT_PATH}: logged in without any disk: {shown}; the array's masking, or a rescan: iscsiadm -m session --rescan"
+    names = listed([f"{session.target} at {session.portal}" for session in bare], 3)
+    return f"{SESSION_WITHOUT_PATH}: logged in without any disk: {names}; the array's masking, or a rescan: iscsiadm -m session --rescan"
 
 
 def _lost_note(lost: Sequence[str]) -> str:
-    shown = listed([*map(clean, lost)], 3)
-    return f"the learned paths could not be read at the agent's start: {shown}; the others are asked, and what they lack is learned anew"
+    names = listed([*map(clean, lost)], 3)
+    return f"the learned paths could not be read at the agent's start: {names}; the others are asked, and what they lack is learned anew"

@@ -1,4 +1,4 @@
-"""Asking multipathd for all that one poll needs, and what holds while it does not answer."""
+"""The multipathd queries of one health poll, and the fallback for a daemon that does not respond."""
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
@@ -15,13 +15,13 @@ from store.codes.entry import MaybeCode
 from store.codes.host import DAEMON_TIMEOUT
 
 BUSY_SECONDS = 60.0
-"""So long after its last answer a daemon that reads its files is busy; then nobody knows what became of the maps."""
+"""How long after its last reply a reconfiguring daemon counts as busy. After that, the state of its maps is unknown."""
 
 
 class Answers(msgspec.Struct, frozen=True):
-    """Maps, visible paths and rounded sizes; or the error's code, if the daemon could not be asked.
+    """The maps, visible paths and rounded sizes from one poll, or an error code if the daemon was unreachable.
 
-    `fresh` is False while it is too busy to answer: then they are those of before.
+    `fresh` is False if the daemon is too busy to reply. The values are then those of an earlier poll.
     """
 
     topology: Topology | None
@@ -32,19 +32,19 @@ class Answers(msgspec.Struct, frozen=True):
 
 
 class Questions:
-    """What is asked at each poll. `conversation()` gives whom to ask, for that long."""
+    """Runs the queries of each poll. `conversation()` provides the client for one poll."""
 
     def __init__(self, conversation: Callable[[], AbstractContextManager[Asks]], readings: Readings) -> None:
         self.facts = DaemonFacts("unknown")
-        """What was learned of the daemon last."""
+        """The last known state of the daemon."""
         self._conversation = conversation
         self._maps, self._paths, self._sizes = readings.maps, readings.paths, readings.sizes
         self._doing = ""
         self._last: tuple[float, Answers] | None = None
-        """The last whole answer, and when it came in monotonic seconds."""
+        """The time (monotonic seconds) and result of the last successful poll."""
 
     async def ask(self, now: float, wall: float) -> Answers:
-        """Ask for everything. `now` is in monotonic seconds, `wall` in unix seconds. Never raises for what the daemon does or says."""
+        """Run all queries. `now` is in monotonic seconds and `wall` in unix seconds. Daemon errors are returned, never raised."""
         with self._conversation() as daemon:
             return await self._ask(daemon, now, wall)
 
@@ -57,21 +57,21 @@ class Questions:
             return self._silent(DAEMON_TIMEOUT, now)
         try:
             topology = self._maps.read(await daemon.ask("show maps json"))
-            seen = self._paths.read(await daemon.ask(PATHS_COMMAND))
+            lun_paths = self._paths.read(await daemon.ask(PATHS_COMMAND))
             sizes = self._sizes.read(await daemon.ask(SIZES_COMMAND))
         except MultipathdError as error:
             self.facts = replace(daemon_down(error, self.facts), answered=answered)
             return self._silent(error.code, now)
-        found = Answers(topology, seen, sizes)
+        replies = Answers(topology, lun_paths, sizes)
         if not topology.maps and not topology.complete:
             self.facts = replace(self.facts, state="garbage")
         else:
             self.facts = DaemonFacts(facts.state, facts.pid, facts.doing, facts.version, wall)
-            self._last = (now, found)
-        return found
+            self._last = (now, replies)
+        return replies
 
     def _silent(self, code: MaybeCode, now: float) -> Answers:
-        """Nothing is known, unless the daemon has only no time: `reconfigure` looks at every path before anybody is answered."""
+        """Return a failure, or the previous result if the daemon is merely busy: `reconfigure` checks every path before it replies."""
         if code == DAEMON_TIMEOUT and not is_at_rest(self._doing) and self._last is not None and now - self._last[0] < BUSY_SECONDS:
             self.facts = replace(self.facts, state="busy", doing=self._doing)
             return msgspec.structs.replace(self._last[1], fresh=False)

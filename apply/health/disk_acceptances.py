@@ -1,4 +1,4 @@
-"""The replicated keys in which admins confirm that a LUN is one disk, or accept its smaller size. Pure.
+"""The replicated keys in which admins confirm that a LUN is one disk, or accept its smaller size.
 
 They apply to all nodes. No node name begins with an underscore, so they never collide with `ack/<node>/<wwid>`.
 """

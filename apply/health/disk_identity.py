@@ -1,4 +1,4 @@
-"""Whether the serial numbers and names reported for one WWID describe one disk. Pure.
+"""The check whether the serial numbers and names reported for one WWID describe one disk.
 
 One rule serves both comparisons: the paths of a node with each other, and the nodes of the cluster with each other.
 """
@@ -39,9 +39,13 @@ def compare_disks(
     serials: frozenset[str], vendors: frozenset[str], products: frozenset[str], confirmations: Collection[Confirmation]
 ) -> Mismatch:
     """Compare all `normalized` values that are reported for one WWID. The vendor alone may differ: mirrored arrays do that."""
-    if len(serials) > 1 and not has_serial_per_controller(vendors, products) and not any(serials <= each.serials for each in confirmations):
+    if (
+        len(serials) > 1
+        and not has_serial_per_controller(vendors, products)
+        and not any(serials <= entry.serials for entry in confirmations)
+    ):
         return Mismatch.DISKS
-    if len(products) < 2 or any(products <= each.products for each in confirmations):
+    if len(products) < 2 or any(products <= entry.products for entry in confirmations):
         return Mismatch.NONE
     return Mismatch.DISKS if len(vendors) > 1 else Mismatch.PRODUCT_NAME
 

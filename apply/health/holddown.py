@@ -1,7 +1,7 @@
-"""When a map's state may be shown as better, and when it flaps.
+"""Hold-down for the reported state of a map, and the reporting of flapping paths.
 
-Worse is shown at once. Better is shown after two polls in a row that are no longer that bad, so a path that comes and goes does not make
-the state blink. Not knowing, and waiting for a first apply, are no bad states: leaving them takes no second poll.
+A worse state is reported immediately. A better state is reported only after two consecutive better polls, so that an intermittent
+path does not make the state oscillate. `unknown` and `pending` are not bad states, so leaving them needs no second poll.
 """
 
 from collections.abc import Mapping
@@ -16,6 +16,7 @@ from store.codes.maps import FLAPPING, PATH_MARGINAL, RECOVERING
 from store.health.cells import Cell
 
 GOOD_POLLS = 2
+"""The number of consecutive better polls after which a bad state is left."""
 
 RANK = {"absent": 0, "healthy": 1, "unexpected": 1, "pending": 2, "unknown": 3, "degraded": 4, "missing": 5, "failed": 6}
 _BAD = frozenset({"degraded", "missing", "failed"})
@@ -24,10 +25,11 @@ _UNOBSERVED = frozenset({"unknown", "pending"})
 
 
 class Shown(Struct, frozen=True):
-    """What is shown of one map, and the memory behind it.
+    """The reported state of one map, and the history that it depends on.
 
-    `good` counts the polls in a row that were better than what is shown; `history` is the recent history of its paths; `last` is what
-    was reported by the last poll that could see the map, and `seen` is the detail it was built from.
+    `better_polls` counts the consecutive polls that were better than the reported state. `history` is the recent history of the
+    map's paths. `last` is the report of the last poll that could see the map, and `last_detail` is the detail that it was built
+    from.
     """
 
     state: str
@@ -39,7 +41,7 @@ class Shown(Struct, frozen=True):
 
 
 def show(before: Shown | None, state: str, reasons: tuple[Code, ...]) -> Shown:
-    """What to show after a poll that found `state`."""
+    """Return the hold-down state after a poll that found `state`."""
     if before is None:
         return Shown(state, reasons)
     if before.state == state and before.reasons == reasons and not before.good:
@@ -57,18 +59,19 @@ def hold(
     recovery_seconds: float = DEFAULT_RECOVERY_SECONDS,
     flap_failures: int = FLAP_FAILURES,
 ) -> Shown:
-    """Return what to show after a poll that produced `cell`, and record the state of its paths. See `record_poll` for the arguments."""
-    shown = show(before, cell.state, cell.reasons)
+    """Return the hold-down state after a poll that produced `cell`, and record its paths. See `record_poll` for the arguments."""
+    holddown = show(before, cell.state, cell.reasons)
     if cell.state in _UNOBSERVED:
-        return shown
+        return holddown
     classes = {path["id"]: path["class"] for path in cell.detail.get("path_list", ())}
-    history = record_poll(shown.history, classes, now, marginal, recovery_seconds, flap_failures)
-    return shown if history is shown.history else replace(shown, history=history)
+    history = record_poll(holddown.history, classes, now, marginal, recovery_seconds, flap_failures)
+    return holddown if history is holddown.history else replace(holddown, history=history)
 
 
 def as_shown(cell: Cell, shown: Shown, wall: float) -> Cell:
-    """The cell, observed at `wall`, with the state that hold-down allows; while it recovers it keeps its former reasons beside the fresh
-    detail.
+    """Return the cell, observed at `wall`, with the state that hold-down allows.
+
+    A recovering cell keeps its previous reasons but has the current detail.
     """
     reasons = shown.reasons if shown.state == cell.state else (*shown.reasons, RECOVERING)
     return with_history(Cell(cell.kind, cell.id, shown.state, reasons, cell.detail, cell.measures, wall), shown.history)

@@ -1,4 +1,4 @@
-"""The identities of a map's paths, from what the daemon and the kernel say of them; `apply.host.path_identity` has their form."""
+"""Identification of a map's paths from daemon and kernel data. `apply.host.path_identity` defines the identity format."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
@@ -14,7 +14,7 @@ _UNKNOWN = ("", "[undef]", "(null)", "-")
 
 
 def identity(path: Path, facts: PathFacts, hcil: str = "") -> PathIdentity:
-    """The identity of one path, without the count. `hcil` is its H:C:T:L if known."""
+    """Return the identity of one path, without a duplicate count. `hcil` is its H:C:T:L, if known."""
     if path.host_wwpn not in _UNKNOWN and path.target_wwpn not in _UNKNOWN:
         return PathIdentity(PathKind.FC, path.host_wwpn.lower(), path.target_wwpn.lower())
     if path.dev.startswith("nvme"):
@@ -34,15 +34,17 @@ def identities(
     gone: Callable[[str], bool] = lambda _dev: False,
     known: Iterable[str] = (),
 ) -> list[tuple[str, Path]]:
-    """Each path of one map with its identity, counted where equal, in the order of the identities.
+    """Return (identity, path) for each path of one map, sorted by identity. Equal identities are numbered.
 
-    `hcil` maps a device to its H:C:T:L. Phantoms (`-`) have no identity of their own and count as `phantom`. A path whose device is `gone`
-    is left out; that is asked after its facts were read, for without them it would take a lesser identity that no path ever had. `known`
-    are the identities that this map's paths have had: one of them is a path's while the kernel tells less of it.
+    `hcil` maps each device to its H:C:T:L. Paths without a device (`-`) all get the identity `phantom`. `previous` are the
+    identities that the map's paths have had. A path keeps such an identity while the kernel reports only part of it.
+
+    A path whose device is `gone` is omitted. This is checked after reading its facts, because without them the path would get a
+    less specific identity that no path ever had.
     """
     facts = facts or NoFacts()
-    places = hcil or {}
-    named = [(_text(identity(p, facts, places.get(p.dev, ""))) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
+    addresses = hcil or {}
+    named = [(_text(identity(p, facts, addresses.get(p.dev, ""))) if p.dev not in ("", "-") else PHANTOM.text(), p) for p in paths]
     named = [(name, p) for name, p in named if p.dev in ("", "-") or not gone(p.dev)]
     counts: dict[str, int] = {}
     result = []
@@ -52,25 +54,25 @@ def identities(
     return result
 
 
-@lru_cache(maxsize=256)  # the LUNs of an array share their ways
-def _text(found: PathIdentity) -> str:
-    return clean(found.text())
+@lru_cache(maxsize=256)  # the LUNs of an array share their path identities
+def _text(path_id: PathIdentity) -> str:
+    return clean(path_id.text())
 
 
 @lru_cache(maxsize=256)
 def _ends(name: str) -> tuple[str, str] | None:
-    found = parse(name)
-    return (found.near, found.far) if found.has_ends else None
+    parsed = parse(name)
+    return (parsed.near, parsed.far) if parsed.has_ends else None
 
 
 def is_lasting(name: str) -> bool:
-    """Whether a path that fails will have this identity when it works."""
-    found = parse(name)
-    return found.kind is not PathKind.PHANTOM and not found.is_partial
+    """Return whether a failed path will keep this identity when it works again."""
+    parsed = parse(name)
+    return parsed.kind is not PathKind.PHANTOM and not parsed.is_partial
 
 
 def single_failure_domain(names: Iterable[str]) -> bool:
-    """Whether two or more paths share one initiator port or one target port; only of transports that name both."""
+    """Return whether there are several paths that all share one initiator or target port. Only transports that name both count."""
     near: set[str] = set()
     far: set[str] = set()
     count = 0
@@ -80,31 +82,32 @@ def single_failure_domain(names: Iterable[str]) -> bool:
             near.add(ends[0])
             far.add(ends[1])
             if len(near) > 1 and len(far) > 1:
-                return False  # of most maps the first two paths tell
+                return False  # the first two paths usually decide
     return count > 1
 
 
 def _recognised(named: list[tuple[str, Path]], known: Iterable[str]) -> list[tuple[str, Path]]:
-    """The paths with their whole identities, where the kernel tells only a part for now and a known one that no other path has fits it.
+    """Complete each partial identity with a matching previous identity that no other path has.
 
-    Of an iSCSI session that lost its connection the kernel does not know the initiator's address, and at its end not even the portal.
+    The kernel does not know the initiator address of an iSCSI session that has lost its connection. When the session ends, it does
+    not know the portal either.
     """
-    parts = {name: found for name, _ in named if name.startswith("iscsi:") and (found := parse(name)).is_partial}
-    if not parts:
+    partial = {name: parsed for name, _ in named if name.startswith("iscsi:") and (parsed := parse(name)).is_partial}
+    if not partial:
         return named
     free = Counter(msgspec.structs.replace(parse(name), count=1) for name in sorted(set(known)))
     free.subtract(parse(name) for name, _ in named)
     result = []
     for name, path in sorted(named, key=lambda item: (len(item[1].dev), item[1].dev)):
-        whole = next((other for other in free if free[other] > 0 and parts[name].is_part_of(other)), None) if name in parts else None
-        if whole is not None:
-            free[whole] -= 1
-        result.append((whole.text() if whole is not None else name, path))
+        full = next((other for other in free if free[other] > 0 and partial[name].is_part_of(other)), None) if name in partial else None
+        if full is not None:
+            free[full] -= 1
+        result.append((full.text() if full is not None else name, path))
     return result
 
 
 def _place(path: Path, facts: PathFacts, hcil: str) -> str:
-    """Where a path hangs of which nothing else is known."""
+    """Return the location of a path that has no transport-specific identity."""
     ancestry = facts.ancestry(path.dev)
     if ancestry is not None:
         port = facts.target_port(path.dev)

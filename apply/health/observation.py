@@ -1,4 +1,7 @@
-"""One map as this node sees it now: its paths by identity, with the classes that they are shown with."""
+"""The maps as this node currently sees them, with each path identified and classified.
+
+The work is incremental: a map is only observed again if its inputs have changed or if its state depends on time.
+"""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
@@ -21,7 +24,7 @@ PathKey = tuple[str, str]
 
 
 class PathView(Struct, frozen=True):
-    """One path with everything that is told of it."""
+    """One path with its identity, class, reason code and path group."""
 
     id: str
     cls: PathClass
@@ -54,12 +57,12 @@ class MapView:
         return frozenset({view.id for view in self.paths if view.path.marginal_st == "marginal"})
 
     def count(self, *classes: PathClass) -> int:
-        """How many paths are of one of `classes`."""
+        """Return the number of paths in any of `classes`."""
         return sum(1 for view in self.paths if view.cls in classes)
 
 
 class Sources(NamedTuple):
-    """All that the maps of a poll were worked out from, by WWID; `tokens` stand for what the kernel tells, by device."""
+    """The inputs of one observation, by WWID. `tokens` is keyed by device and changes whenever the kernel's data changes."""
 
     maps: Mapping[str, Map]
     seen: Mapping[str, Seen]
@@ -68,9 +71,10 @@ class Sources(NamedTuple):
 
 
 class Observed(Struct, frozen=True):
-    """The maps of one poll by WWID, with the memory for the next: path classes, and since when maps are suspended.
+    """The maps of one poll by WWID, and the state for the next poll: the path classes, and since when maps are suspended.
 
-    `steady` are the maps that time alone does not change, each with the devices whose tokens count for it. All these are in `devices`.
+    `steady` has the maps that cannot change through time alone, each with the devices whose tokens it depends on. `devices` is the
+    union of those devices.
     """
 
     maps: dict[str, MapView]
@@ -81,13 +85,15 @@ class Observed(Struct, frozen=True):
     devices: frozenset[str] = frozenset()
 
     def outdated(self, now: Sources) -> set[str]:
-        """The WWIDs of which this may not hold any more."""
+        """Return the WWIDs of the maps that must be observed again for the `current` inputs."""
         old = self.sources
-        moved = differing(old.tokens, now.tokens)
-        touched = (wwid for wwid, devs in self.steady.items() if not moved.isdisjoint(devs)) if not moved.isdisjoint(self.devices) else ()
-        restless = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
+        changed = differing(old.tokens, now.tokens)
+        touched = (
+            (wwid for wwid, devs in self.steady.items() if not changed.isdisjoint(devs)) if not changed.isdisjoint(self.devices) else ()
+        )
+        unsteady = self.maps.keys() - self.steady.keys() if len(self.steady) < len(self.maps) else ()
         pairs = ((old.maps, now.maps), (old.seen, now.seen), (old.known, now.known))
-        return {*touched, *restless}.union(*[differing(before, after) for before, after in pairs if before != after])
+        return {*touched, *unsteady}.union(*[differing(before, after) for before, after in pairs if before != after])
 
 
 NOT_OBSERVED = Observed({}, {}, {}, {}, Sources({}, {}, {}, {}))
@@ -103,41 +109,42 @@ def observe_maps(
     known: Mapping[str, Collection[str]] | None = None,
     before: Observed = NOT_OBSERVED,
 ) -> Observed:
-    """Name and classify every path. `paths`, `suspended` and `before` are the memory of the last poll, `now` is in monotonic seconds.
+    """Identify and classify every path.
 
-    `known` are the identities that are expected, by WWID.
+    `paths`, `suspended` and `before` are the state from the last poll. `now` is in monotonic seconds. `expected` has the expected
+    identities by WWID.
     """
-    sources = Sources(topology.by_wwid, dict(seen), dict(known or {}), dict(facts.tokens()))
-    outdated = before.outdated(sources)
+    inputs = Sources(topology.by_wwid, dict(seen), dict(known or {}), dict(facts.tokens()))
+    outdated = before.outdated(inputs)
     if not outdated:
-        return replace(before, sources=sources)
+        return replace(before, sources=inputs)
     maps, memory, steady = before.maps.copy(), before.paths.copy(), before.steady.copy()  # `dict` is slow after a `pop`
     for wwid in outdated & maps.keys():
         steady.pop(wwid, None)
-        for path in (maps[wwid] if wwid in sources.maps else maps.pop(wwid)).paths:  # the others keep their places
+        for path in (maps[wwid] if wwid in inputs.maps else maps.pop(wwid)).paths:  # remaining maps keep their order
             memory.pop((wwid, path.id), None)
     since: dict[str, float] = {}
-    for wwid, names in _names(sorted(outdated & sources.maps.keys()), paths, sources.known).items():
-        found = sources.maps[wwid]
-        if found.dm_st == "suspend":
+    for wwid, names in _names(sorted(outdated & inputs.maps.keys()), paths, inputs.known).items():
+        mpath = inputs.maps[wwid]
+        if mpath.dm_st == "suspend":
             since[wwid] = suspended.get(wwid, now)
-        views, of_paths = _paths(found, list(found.paths()), facts, seen[wwid].hcil if wwid in seen else {}, names, paths, now)
-        memory.update(of_paths)
-        maps[wwid] = MapView(found, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
-        if wwid not in since and all(each.transient_since is None for each in of_paths.values()):
-            steady[wwid] = _devices(found, sources.tokens)
+        views, path_memory = _paths(mpath, list(mpath.paths()), facts, seen[wwid].hcil if wwid in seen else {}, names, paths, now)
+        memory.update(path_memory)
+        maps[wwid] = MapView(mpath, views, wwid in since and now - since[wwid] >= SUSPENDED_SECONDS)
+        if wwid not in since and all(entry.transient_since is None for entry in path_memory.values()):
+            steady[wwid] = _devices(mpath, inputs.tokens)
     same = all(steady.get(wwid) == before.steady.get(wwid) for wwid in outdated)
-    return Observed(maps, memory, since, steady, sources, before.devices if same else frozenset().union(*steady.values()))
+    return Observed(maps, memory, since, steady, inputs, before.devices if same else frozenset().union(*steady.values()))
 
 
-def _devices(found: Map, there: Collection[str]) -> tuple[str, ...]:
-    """Those of its paths; and its own if one of them is not there, for whether that is gone depends on it."""
-    devs = tuple([path.dev for group in found.path_groups for path in group.paths])
-    return devs if all(dev in there for dev in devs) else (*devs, found.sysfs)
+def _devices(mpath: Map, there: Collection[str]) -> tuple[str, ...]:
+    """Return the map's path devices. If one is not `present`, add the map's own device, which decides whether that path is gone."""
+    devs = tuple([path.dev for group in mpath.path_groups for path in group.paths])
+    return devs if all(dev in there for dev in devs) else (*devs, mpath.sysfs)
 
 
 def _names(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str, Collection[str]]) -> dict[str, set[str]]:
-    """The identities that the paths of these maps have had, or should have."""
+    """Return the previous and expected path identities of each of these maps."""
     names = {wwid: set(expected.get(wwid, ())) for wwid in wwids}
     for wwid, name in paths:
         if wwid in names:
@@ -146,7 +153,7 @@ def _names(wwids: Iterable[str], paths: Iterable[PathKey], expected: Mapping[str
 
 
 def _paths(
-    found: Map,
+    mpath: Map,
     grouped: Iterable[tuple[int, Path]],
     facts: PathFacts,
     hcil: Mapping[str, str],
@@ -154,14 +161,14 @@ def _paths(
     before: Mapping[PathKey, PathMemory],
     now: float,
 ) -> tuple[tuple[PathView, ...], dict[PathKey, PathMemory]]:
-    """The paths of one map by identity, and the memory of them."""
+    """Return the paths of one map, sorted by identity, and their updated memory."""
     groups = {id(path): group for group, path in grouped}
-    gone = partial(facts.gone, sysfs=found.sysfs, wwid=found.uuid)
+    gone = partial(facts.gone, sysfs=mpath.sysfs, wwid=mpath.uuid)
     views, memory = [], {}
     for name, path in identities([path for _, path in grouped], facts, hcil, gone, known):
         raw, reason = path_class(path)
-        key = (found.uuid, name)
+        key = (mpath.uuid, name)
         cls, memory[key] = settle(raw, before.get(key), now)
-        fault = PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason
-        views.append(PathView(name, cls, fault, groups[id(path)], path))
+        code = PATH_SUSPECT if cls is PathClass.SUSPECT and not reason else reason
+        views.append(PathView(name, cls, code, groups[id(path)], path))
     return tuple(views), memory

@@ -1,4 +1,4 @@
-"""The recent history of the paths of one map: which are flapping, and which were marginal. Pure.
+"""The recent history of the paths of one map: which are flapping, and which were marginal.
 
 Failures are counted per path, so a rolling restart of fabrics or controllers is not flapping. All times are monotonic seconds.
 """

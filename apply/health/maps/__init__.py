@@ -1,1 +1,1 @@
-"""The cells of multipath maps: state, reasons, and what stands behind them."""
+"""The derivation of multipath map cells: their state, reasons and detail."""

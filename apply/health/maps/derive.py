@@ -1,7 +1,10 @@
-"""From what multipathd says to the cells that every node sees: pure, with all memory passed in and out.
+"""The derivation of all map cells of a node from one poll.
 
-A map's cell is unknown whenever the daemon could not be asked or its answer lost the map; what was last known stands beside it under
-`last`. A map that is expected here and absent from a whole answer is missing. Nothing here reads a clock.
+A map is `unknown` if the daemon was unreachable or the map was lost from a damaged reply. Its last known detail is then reported
+under `last`. An expected map that is absent from a complete reply is `missing`.
+
+The derivation is incremental: a cell is rebuilt only if its inputs have changed or one of its timers is due. This module reads no
+clock, and all state is passed in and returned.
 """
 
 from collections.abc import Mapping, Sequence
@@ -35,7 +38,7 @@ _Value = TypeVar("_Value")
 
 
 class Told(NamedTuple):
-    """The cell of a map, with all that it was made from: while that is the same, so is the cell."""
+    """A map's cell together with all of its inputs. The cell is valid as long as the inputs are unchanged."""
 
     found: MapView
     baseline: Baseline
@@ -45,11 +48,11 @@ class Told(NamedTuple):
 
 
 class Rest(NamedTuple):
-    """How the poll at `wall` left the maps that are there: their `cells`, and the `grounds` of these, each by WWID.
+    """The `cells` of the existing maps after the poll at `wall`, and their `inputs`, each keyed by WWID.
 
-    A map of which that poll changed nothing is at rest, all others are `restless`. Nor does a later poll with the same grounds change it,
-    until something is due. `timed` has those for which something will be: since when (unix seconds) a path waits to be learned, and when
-    (monotonic) the next entry of its path history expires; each is infinite if there is none.
+    A map is `dirty` if that poll changed its state. Any other map stays unchanged in later polls with the same inputs, until a
+    timer is due. `timers` has two times per map: since when a path has been waiting to be learned (unix seconds), and when the next
+    entry of its path history expires (monotonic). Each is infinite if it does not apply.
     """
 
     grounds: Sequence[Mapping[str, object]] = ()
@@ -58,22 +61,22 @@ class Rest(NamedTuple):
     restless: frozenset[str] = frozenset()
     timed: Mapping[str, tuple[float, float]] = {}
 
-    def due(self, view: HostView, grounds: Sequence[Mapping[str, object]], wwids: list[str]) -> list[str]:
-        """Those of these maps that are to be worked out at this poll."""
+    def due(self, view: HostView, inputs: Sequence[Mapping[str, object]], wwids: list[str]) -> list[str]:
+        """Return those of `wwids` whose cells must be derived again in this poll."""
         if view.wall < self.wall:
             return wwids
         window = view.model.settings.learn_window_seconds
         due = {wwid for wwid, (waiting, expiry) in self.timed.items() if view.wall - waiting >= window or view.now >= expiry}
-        due.update(self.restless, *map(differing, self.grounds, grounds))
+        due.update(self.restless, *map(differing, self.grounds, inputs))
         if list(self.cells) != wwids:
             due.update(set(wwids).difference(self.cells))
         return [*filter(due.__contains__, wwids)] if due else []
 
 
 class Memory(Struct, frozen=True):
-    """What one poll leaves for the next; empty at start.
+    """The state that one poll passes to the next. It is empty at startup.
 
-    `busy_since` (monotonic seconds) says since when the daemon has not been at rest; None if it is.
+    `busy_since` is when the daemon stopped being idle (monotonic seconds), or None if it is idle.
     """
 
     paths: Mapping[PathKey, PathMemory] = {}
@@ -84,14 +87,14 @@ class Memory(Struct, frozen=True):
     told: Mapping[str, Told] = {}
     busy_since: float | None = None
     rules: object = None
-    """What holds for all maps, as it was for `told` and `rest`."""
+    """The inputs common to all maps for which `cell_cache` and `unchanged` are valid."""
     rest: Rest = Rest()
 
 
 class Derived(Struct, frozen=True):
-    """The cells of one poll, sorted by WWID, with the memory and the baselines to go on with; `truncated` maps were left out.
+    """The cells of one poll, sorted by WWID, with the state and baselines for the next poll. `truncated` counts the omitted maps.
 
-    The cell of a map at rest is the very object of the poll before, with the time that it had then.
+    The cell of an unchanged map is the same object as in the previous poll, including its timestamp.
     """
 
     cells: list[Cell]
@@ -101,47 +104,47 @@ class Derived(Struct, frozen=True):
 
 
 def derive(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) -> Derived:
-    """The cells of this node's maps."""
+    """Derive the cells of this node's maps."""
     if view.topology is None:
         return _nothing_known(view, memory, baselines)
-    known = dict(zip(baselines, map(attrgetter("identities"), baselines.values()), strict=True))
+    expected = dict(zip(baselines, map(attrgetter("identities"), baselines.values()), strict=True))
     busy_since = _busy_since(view, memory.busy_since)
-    seen = observe_maps(view.topology, view.seen, view.facts, memory.paths, memory.suspended, view.now, known, memory.observed)
-    present = sorted(seen.maps)[:MAX_MAPS]
+    observed = observe_maps(view.topology, view.seen, view.facts, memory.paths, memory.suspended, view.now, expected, memory.observed)
+    present = sorted(observed.maps)[:MAX_MAPS]
     learned = dict(baselines)
     if any(map(attrgetter("accepted"), baselines.values())):
-        learned = {wwid: expire(known, view.wall) for wwid, known in baselines.items()}
+        learned = {wwid: expire(entry, view.wall) for wwid, entry in baselines.items()}
     if not view.learning:
-        learned = {wwid: rest(known) for wwid, known in learned.items()}
-    cells, after = _present(view, seen.maps, present, learned, memory)
-    shown = dict(after.shown)
-    absent = view.expected_here(beyond(view.expected, seen.maps)) | view.topology.unreadable.difference(seen.maps)
+        learned = {wwid: rest(entry) for wwid, entry in learned.items()}
+    cells, after = _present(view, observed.maps, present, learned, memory)
+    holds = dict(after.shown)
+    absent = view.expected_here(beyond(view.expected, observed.maps)) | view.topology.unreadable.difference(observed.maps)
     for wwid in sorted(absent):
         cell = absent_cell(view, view.topology, wwid, learned.get(wwid, Baseline()), memory.shown.get(wwid), busy_since)
-        shown[wwid] = _held(view, memory.shown.get(wwid), cell)
-        cells.append(as_shown(cell, shown[wwid], view.wall))
+        holds[wwid] = _held(view, memory.shown.get(wwid), cell)
+        cells.append(as_shown(cell, holds[wwid], view.wall))
     if not view.topology.complete:
-        for wwid in sorted(memory.shown.keys() - shown.keys()):
-            shown[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,))
-            cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, shown[wwid], learned.get(wwid, _NOTHING_LEARNED)))
+        for wwid in sorted(memory.shown.keys() - holds.keys()):
+            holds[wwid] = show(memory.shown[wwid], "unknown", (DAEMON_GARBAGE,))
+            cells.append(unknown_cell(view, wwid, DAEMON_GARBAGE, holds[wwid], learned.get(wwid, _NOTHING_LEARNED)))
     if len(cells) > len(present):
         cells.sort(key=attrgetter("id"))
-    after = replace(after, paths=seen.paths, suspended=seen.suspended, shown=shown, observed=seen, busy_since=busy_since)
-    return Derived(cells, after, learned, len(seen.maps) - len(present))
+    after = replace(after, paths=observed.paths, suspended=observed.suspended, shown=holds, observed=observed, busy_since=busy_since)
+    return Derived(cells, after, learned, len(observed.maps) - len(present))
 
 
 def _present(
     view: HostView, maps: Mapping[str, MapView], wwids: list[str], learned: dict[str, Baseline], memory: Memory
 ) -> tuple[list[Cell], Memory]:
-    """The cells of these maps, and the memory of them alone. What is learned goes into `learned`."""
+    """Return the cells of these existing maps, and a state that covers only them. Updates the baselines in `learned` in place."""
     rules = (view.model.settings, view.model.storages, view.sessions, view.learning)
     if memory.rules != rules:
         memory = replace(memory, told={}, rest=Rest())
     old, wall = memory.rest, view.wall
-    shown, disks, told = _only(memory.shown, wwids), _only(memory.disks, wwids), _only(memory.told, wwids)
-    grounds: list[Mapping[str, object]] = [maps, learned, shown, disks, *view.by_lun()]
-    cells, timed, restless = _only(old.cells, wwids), _only(old.timed, wwids) if old.timed else {}, set()
-    for wwid in old.due(view, grounds, wwids):
+    holds, disks, cache = _only(memory.shown, wwids), _only(memory.disks, wwids), _only(memory.told, wwids)
+    inputs: list[Mapping[str, object]] = [maps, learned, holds, disks, *view.by_lun()]
+    cells, timers, dirty = _only(old.cells, wwids), _only(old.timed, wwids) if old.timed else {}, set()
+    for wwid in old.due(view, inputs, wwids):
         baseline = before = learned.get(wwid, _NOTHING_LEARNED)
         if view.learning and (lun := view.model.luns.get(wwid)) is not None and lun.enabled:
             baseline = learned[wwid] = _learn(view, maps[wwid], before)
@@ -153,57 +156,57 @@ def _present(
                     baseline = learned[wwid] = replace(baseline, disk=record)
         else:
             disks.pop(wwid, None)
-        told[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), told.get(wwid))
-        shown[wwid] = _held(view, shown.get(wwid), told[wwid].cell, maps[wwid].marginal)
-        cells[wwid] = as_shown(told[wwid].cell, shown[wwid], wall)
-        same = baseline is before and shown[wwid] is memory.shown.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
-        if not same or baseline.absent:  # whose hours are counted
-            restless.add(wwid)
-        expiry = shown[wwid].history.next_expiry
+        cache[wwid] = _told(view, maps[wwid], baseline, disks.get(wwid), cache.get(wwid))
+        holds[wwid] = _held(view, holds.get(wwid), cache[wwid].cell, maps[wwid].marginal)
+        cells[wwid] = as_shown(cache[wwid].cell, holds[wwid], wall)
+        same = baseline is before and holds[wwid] is memory.shown.get(wwid) and disks.get(wwid) is memory.disks.get(wwid)
+        if not same or baseline.absent:  # the hours of absent paths must still be counted
+            dirty.add(wwid)
+        expiry = holds[wwid].history.next_expiry
         if baseline.candidates or expiry < inf:
-            timed[wwid] = (min(baseline.candidates.values(), default=inf), expiry)
+            timers[wwid] = (min(baseline.candidates.values(), default=inf), expiry)
         else:
-            timed.pop(wwid, None)
+            timers.pop(wwid, None)
     cells = _only(cells, wwids)
     return [*cells.values()], Memory(
-        shown=shown, disks=disks, told=told, rules=rules, rest=Rest(grounds, wall, cells, frozenset(restless), timed)
+        shown=holds, disks=disks, told=cache, rules=rules, rest=Rest(inputs, wall, cells, frozenset(dirty), timers)
     )
 
 
 def _only(values: Mapping[str, _Value], wwids: list[str]) -> dict[str, _Value]:
-    """A copy with these maps alone, in their order."""
+    """Return a copy that contains only `wwids`, in that order."""
     return dict(values) if list(values) == wwids else {wwid: values[wwid] for wwid in wwids if wwid in values}
 
 
 def _nothing_known(view: HostView, memory: Memory, baselines: Mapping[str, Baseline]) -> Derived:
-    """Every map that was known or is expected reads unknown; path memory is kept, for the daemon may be back in a moment."""
+    """Report every known or expected map as unknown. The path memory is retained, because the daemon may return shortly."""
     code = view.failure or DAEMON_DOWN
-    known = view.expected_here(view.expected) | (memory.shown.keys() or _learned_here(view, baselines))
-    shown = {wwid: show(memory.shown.get(wwid), "unknown", (code,)) for wwid in sorted(known)}
-    since = None if code in _ABSENT_DAEMON else memory.busy_since  # one that is started anew has its time anew
-    cells = [unknown_cell(view, wwid, code, found, baselines.get(wwid, _NOTHING_LEARNED)) for wwid, found in shown.items()]
-    return Derived(cells, replace(memory, shown=shown, busy_since=since), baselines)
+    wwids = view.expected_here(view.expected) | (memory.shown.keys() or _learned_here(view, baselines))
+    holds = {wwid: show(memory.shown.get(wwid), "unknown", (code,)) for wwid in sorted(wwids)}
+    since = None if code in _ABSENT_DAEMON else memory.busy_since  # a restarted daemon gets a new grace period
+    cells = [unknown_cell(view, wwid, code, state, baselines.get(wwid, _NOTHING_LEARNED)) for wwid, state in holds.items()]
+    return Derived(cells, replace(memory, shown=holds, busy_since=since), baselines)
 
 
-def _learn(view: HostView, found: MapView, before: Baseline) -> Baseline:
-    """The baseline of an allow-listed LUN after this poll."""
+def _learn(view: HostView, mpath: MapView, before: Baseline) -> Baseline:
+    """Return the baseline of an allow-listed LUN after this poll."""
     settings = view.model.settings
-    learned = observe(before, found.usable, view.wall, settings.learn_window_seconds)
+    learned = observe(before, mpath.usable, view.wall, settings.learn_window_seconds)
     if settings.forget_after_days or learned.absent:
-        learned = forget(learned, {path.id for path in found.paths}, view.wall, settings.forget_after_days)
-    return agree(prefer(learned, found.best_priority), view.peer_sizes.get(found.map.uuid, ()))
+        learned = forget(learned, {path.id for path in mpath.paths}, view.wall, settings.forget_after_days)
+    return agree(prefer(learned, mpath.best_priority), view.peer_sizes.get(mpath.map.uuid, ()))
 
 
 def _learned_here(view: HostView, baselines: Mapping[str, Baseline]) -> set[str]:
-    """What this node carried before it was started, of the LUNs that are expected nowhere: nobody else may tell of them."""
-    learned = {wwid for wwid, known in baselines.items() if known.identities}
+    """Return the LUNs that this node had before it started and that are expected on no node, so no other node may report them."""
+    learned = {wwid for wwid, baseline in baselines.items() if baseline.identities}
     elsewhere = {wwid for wwid, expected in view.expected.items() if expected.nodes}
     return {wwid for wwid, lun in view.model.luns.items() if wwid in learned - elsewhere and view.may_carry(lun)}
 
 
-def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None, before: Told | None) -> Told:
-    """The cell of a map that is there, made anew only if something that it tells of is not what it was."""
-    wwid = found.map.uuid
+def _told(view: HostView, mpath: MapView, baseline: Baseline, disk: Disk | None, before: Told | None) -> Told:
+    """Return the cell of an existing map, reusing the cached one if its inputs are unchanged."""
+    wwid = mpath.map.uuid
     others = (
         view.model.luns.get(wwid),
         view.sizes.get(wwid),
@@ -213,22 +216,23 @@ def _told(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None,
         view.disk_acceptances.get(wwid),
         view.does_otherwise(wwid),
     )
-    if before is not None and before.found is found and before.baseline is baseline and before.disk is disk and before.others == others:
+    if before is not None and before.found is mpath and before.baseline is baseline and before.disk is disk and before.others == others:
         return before
-    return Told(found, baseline, disk, others, present_cell(view, found, baseline, disk))
+    return Told(mpath, baseline, disk, others, present_cell(view, mpath, baseline, disk))
 
 
 def _busy_since(view: HostView, before: float | None) -> float | None:
-    """Since when the daemon has been doing something else than its daily round: it starts, or reads its files. None if it is not."""
+    """Return since when the daemon has been starting or reconfiguring, or None if it is idle."""
     if is_at_rest(view.doing):
         return None
     return view.now if before is None else before
 
 
 def _held(view: HostView, before: Shown | None, cell: Cell, marginal: frozenset[str] = frozenset()) -> Shown:
+    """Advance the hold-down state of a map, and record its cell as the last known one."""
     lun = view.model.luns.get(cell.id)
-    shown = hold(before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults), view.flap_failures)
-    if cell.state == "unknown" or (shown is before and shown.seen is cell.detail):
-        return shown
-    last = with_history(replace(cell, state=shown.state, reasons=shown.reasons), shown.history)
-    return replace(shown, last={"state": last.state, "reasons": list(last.reasons), **last.detail}, seen=cell.detail)
+    holddown = hold(before, cell, view.now, marginal, recovery_time(lun.options if lun else {}, view.model.defaults), view.flap_failures)
+    if cell.state == "unknown" or (holddown is before and holddown.seen is cell.detail):
+        return holddown
+    last = with_history(replace(cell, state=holddown.state, reasons=holddown.reasons), holddown.history)
+    return replace(holddown, last={"state": last.state, "reasons": list(last.reasons), **last.detail}, seen=cell.detail)

@@ -1,4 +1,4 @@
-"""Whether the disk behind a map puts data at risk, judged by this poll, by what the node remembers, and by what admins accepted. Pure."""
+"""Data risks of the disk behind a map, diagnosed from the current poll, the node's records and admins' acceptances."""
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from store.codes.maps import LUN_SHRUNK, MAP_NOT_RESIZED, MERGED_LUNS, MIXED_LUN
 
 
 class DiskAcceptance(Struct, frozen=True):
-    """What admins have accepted for one LUN on all nodes.
+    """The admins' acceptances for one LUN, which apply on all nodes.
 
     `size` is an accepted smaller size in bytes, and `size_edit` the edit that accepted it. Each node uses that edit once, so a LUN that
     grows and later shrinks to the same size is reported again.
@@ -48,7 +48,7 @@ def disk_faults(disk: Disk | None, map_size: int | None, record: DiskRecord, acc
 
 
 def update_record(record: DiskRecord, disk: Disk, map_size: int | None, accepted: DiskAcceptance) -> DiskRecord:
-    """Return what the node must remember of a disk after this poll; the same object if nothing has changed."""
+    """Return the record of a disk after this poll, or the same object if nothing has changed."""
     updated = record
     if agreed_size(disk.sizes, map_size) is not None:
         [(low, high)] = disk.sizes
@@ -67,11 +67,11 @@ def pending_size(disk: Disk, record: DiskRecord, accepted: DiskAcceptance) -> in
 
 
 def _mismatch(disk: Disk, accepted: DiskAcceptance) -> Mismatch:
-    seen = disk.seen
-    if len(seen.serials) < 2 and len(seen.products) < 2:
+    lun = disk.seen
+    if len(lun.serials) < 2 and len(lun.products) < 2:
         return Mismatch.NONE
-    vendors = [path.vendor for path in seen.paths.values()]
-    return compare_disks(normalized(seen.serials), normalized(vendors), normalized(seen.products), [accepted.confirmation])
+    vendors = [path.vendor for path in lun.paths.values()]
+    return compare_disks(normalized(lun.serials), normalized(vendors), normalized(lun.products), [accepted.confirmation])
 
 
 def _serial_per_controller(disk: Disk) -> bool:

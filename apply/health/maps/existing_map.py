@@ -1,4 +1,4 @@
-"""The cell of a map that multipathd has. Pure."""
+"""The cell of a map that exists in multipathd."""
 
 import re
 from collections.abc import Collection
@@ -39,58 +39,59 @@ from store.health.cells import MULTIPATH_MAP, Cell
 from store.limits import limit
 
 MAX_PATHS_LISTED = limit("paths_per_lun")
-"""Paths listed one by one in a cell; all of them are counted."""
+"""The maximum number of paths that a cell lists individually. The counts include all paths."""
 _BESIDE_PEERS = {Compared.MORE: MORE_THAN_PEERS, Compared.UNLIKE: UNLIKE_PEER}
 _READ_ONLY = {"ro": True, "rw": False}
 _MANAGEABLE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:+=@,-]{0,126}")
 
 
-def present_cell(view: HostView, found: MapView, baseline: Baseline, disk: Disk | None) -> Cell:
-    """The cell of a map that is there.
+def present_cell(view: HostView, mpath: MapView, baseline: Baseline, disk: Disk | None) -> Cell:
+    """Build the cell of an existing map.
 
-    One that should not be there is `unexpected`, whatever its health, unless it lets I/O hang: then it fails whoever reads it.
+    A map that should not exist is `unexpected` regardless of its health. The exception is a map on which I/O hangs, because that
+    affects every reader.
     """
-    wwid = found.map.uuid
+    wwid = mpath.map.uuid
     lun = view.model.luns.get(wwid)
     managed = lun if lun is not None and lun.enabled else None
-    present = [path.id for path in found.paths]
+    present = [path.id for path in mpath.paths]
     expected = expectation(view, managed, wwid, baseline, present)
     on_disk = disk_faults(disk, view.sizes.get(wwid), view.disk_record(wwid, baseline), view.disk_acceptance(wwid))
-    switch_to = better_group(found)
+    switch_to = better_group(mpath)
     left_out = _left_out(view, wwid, expected.names.difference(present))
-    verdict = map_verdict(
-        [path.cls for path in found.paths],
+    diagnosis = map_verdict(
+        [path.cls for path in mpath.paths],
         [
-            *(path.reason for path in found.paths if path.reason),
+            *(path.reason for path in mpath.paths if path.reason),
             *on_disk.faults,
             *([PATH_LEFT_OUT] if left_out else []),
             *([NON_OPTIMIZED_GROUP] if switch_to else []),
         ],
         present,
         expected,
-        suspended=found.suspended,
+        suspended=mpath.suspended,
         unsafe=on_disk.unsafe,
-        optimized=is_optimized(found, _known_priority(view, wwid, baseline), accepted=baseline.accepts_non_optimized),
+        optimized=is_optimized(mpath, _known_priority(view, wwid, baseline), accepted=baseline.accepts_non_optimized),
     )
-    flags = _flags(view, found, expected, verdict, baseline, on_disk)
-    state, reasons = verdict.state.value, verdict.reasons
+    flags = _flags(view, mpath, expected, diagnosis, baseline, on_disk)
+    state, reasons = diagnosis.state.value, diagnosis.reasons
     if managed is not None and not reasons and _is_learning(view, managed, expected):
         reasons = (PATHS_NOT_LEARNED,)
     health: str | UnsetType = UNSET
     if lun is None or not view.may_carry(lun):
         health = state
         state = state if IO_HANGS in flags else "unexpected"
-    detail = _detail(view, found, expected, verdict, baseline, disk)
+    detail = _detail(view, mpath, expected, diagnosis, baseline, disk)
     detail = msgspec.structs.replace(
         detail, allowed=managed is not None, health=health, flags=flags, better_group=switch_to or UNSET, left_out=left_out or UNSET
     )
     if not _MANAGEABLE.fullmatch(wwid):
         reasons = (UNMANAGEABLE_WWID, *reasons)
-    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.told(), _measures(found).told(), view.wall)
+    return Cell(MULTIPATH_MAP, wwid, state, reasons, detail.told(), _measures(mpath).told(), view.wall)
 
 
 def _is_learning(view: HostView, lun: Lun, expected: PathExpectation) -> bool:
-    """Whether it will be known how many paths a LUN should have, and is not yet: one that was missing from the start shows by nothing."""
+    """Return whether the LUN's expected path count is still being learned. Until then, a path that never appeared goes unnoticed."""
     return expected.source in ("none", "peers") and lun.expected_paths != "none" and view.model.settings.expected_paths != "none"
 
 
@@ -106,15 +107,15 @@ def _left_out(view: HostView, wwid: str, missing: Collection[str]) -> list[str]:
 
 
 def _known_priority(view: HostView, wwid: str, baseline: Baseline) -> int:
-    """The highest priority that paths of a LUN are known to have; what a person accepted here counts more than other nodes do."""
+    """Return the highest known path priority of a LUN. A local acceptance takes precedence over the values of other nodes."""
     return baseline.priority if baseline.source == "accepted" else max(baseline.priority, view.peer_priorities.get(wwid, 0))
 
 
 def _flags(
-    view: HostView, found: MapView, expected: PathExpectation, verdict: Verdict, baseline: Baseline, on_disk: DiskFaults
+    view: HostView, mpath: MapView, expected: PathExpectation, diagnosis: Verdict, baseline: Baseline, on_disk: DiskFaults
 ) -> list[Code]:
-    """What is worth knowing beside the state."""
-    names = {path.id for path in found.paths}
+    """Return the informational flags of a map."""
+    names = {path.id for path in mpath.paths}
     flags: list[Code] = []
     if single_failure_domain(sorted(names)):
         flags.append(SINGLE_FAILURE_DOMAIN)
@@ -123,51 +124,51 @@ def _flags(
     flags.extend(on_disk.flags)
     if leads_to_session(expected.names - names, view.sessions):
         flags.append(SESSION_WITHOUT_PATH)
-    if flag := _BESIDE_PEERS.get(compared(view, found.map.uuid, baseline)):
+    if flag := _BESIDE_PEERS.get(compared(view, mpath.map.uuid, baseline)):
         flags.append(flag)
-    if verdict.state is MapState.FAILED and not found.count(*SERVING) and queueing(found.map) in ("on", "retry"):
+    if diagnosis.state is MapState.FAILED and not mpath.count(*SERVING) and queueing(mpath.map) in ("on", "retry"):
         flags.append(IO_HANGS)
-    if view.does_otherwise(found.map.uuid):
+    if view.does_otherwise(mpath.map.uuid):
         flags.append(MAP_DIFFERS)
     return flags
 
 
 def _detail(
-    view: HostView, found: MapView, expected: PathExpectation, verdict: Verdict, baseline: Baseline, disk: Disk | None
+    view: HostView, mpath: MapView, expected: PathExpectation, diagnosis: Verdict, baseline: Baseline, disk: Disk | None
 ) -> MapDetail:
-    """What is told of a map beside its state, its flags, and whether it should be there."""
-    wwid = found.map.uuid
-    listed = [_listed(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in found.paths[:MAX_PATHS_LISTED]]
+    """Build the detail of a map, except for its state, its flags and whether it should exist."""
+    wwid = mpath.map.uuid
+    listed = [_listed(p.id, p.cls, p.group, p.path.chk_st, p.path.dm_st, p.path.dev_st) for p in mpath.paths[:MAX_PATHS_LISTED]]
     if disk is not None and differs(disk.told):
-        devices = (path.path.dev for path in found.paths)
+        devices = (path.path.dev for path in mpath.paths)
         listed = [
             with_disk(path, disk.seen.paths.get(dev), disk.exact.get(dev), disk.told) for path, dev in zip(listed, devices, strict=False)
         ]
     accepted = view.disk_acceptance(wwid)
     accepted_size = pending_size(disk, view.disk_record(wwid, baseline), accepted) if disk is not None else None
-    count = [path.cls for path in found.paths].count
+    count = [path.cls for path in mpath.paths].count
     # Without paths the last serial numbers still count: losing sight of a different disk does not end the risk.
     identity: dict[str, Any] = (
         disk.told._asdict() if disk is not None else {"serials": [*view.disk_record(wwid, baseline).serials] or UNSET}
     )
     return MapDetail(
-        alias=None if found.map.name == wwid else clean(found.map.name),
-        vendor=array_name(found.map.vend),
-        product=array_name(found.map.prod),
+        alias=None if mpath.map.name == wwid else clean(mpath.map.name),
+        vendor=array_name(mpath.map.vend),
+        product=array_name(mpath.map.prod),
         size_bytes=view.sizes.get(wwid) or (disk.seen.size_bytes if disk else None),
-        redundancy=verdict.redundancy.value,
+        redundancy=diagnosis.redundancy.value,
         paths=PathCounts(
             usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY) + count(PathClass.MARGINAL),
             active=count(PathClass.ACTIVE),
             standby=count(PathClass.STANDBY),
             marginal=count(PathClass.MARGINAL),
             failed=count(PathClass.FAILED),
-            visible=len(found.paths),
+            visible=len(mpath.paths),
             expected=expected.count,
             expected_source=expected.source,
         ),
-        missing_paths=sorted(expected.names - {path.id for path in found.paths}),
-        queueing=queueing(found.map),
+        missing_paths=sorted(expected.names - {path.id for path in mpath.paths}),
+        queueing=queueing(mpath.map),
         path_list=listed,
         **identity,
         confirmed_serials=sorted(accepted.confirmation.serials) or UNSET,
@@ -175,26 +176,26 @@ def _detail(
         accepted_size=accepted_size or UNSET,
         baseline=list(baseline.identities),
         priority=baseline.priority or UNSET,
-        read_only=_READ_ONLY.get(found.map.write_prot, UNSET),
+        read_only=_READ_ONLY.get(mpath.map.write_prot, UNSET),
         acked=baseline.told_acceptance(),
     )
 
 
-@lru_cache(maxsize=256)  # the LUNs of an array share their ways, and how these fare
+@lru_cache(maxsize=256)  # the LUNs of an array share their path identities and states
 def _listed(name: str, cls: PathClass, group: int, checker: str, mapper: str, device: str) -> ListedPath:
     return ListedPath(name, cls.value, group, clean(checker), clean(mapper), clean(device))
 
 
-def _measures(found: MapView) -> MapMeasures:
-    listed = found.paths[:MAX_PATHS_LISTED]
+def _measures(mpath: MapView) -> MapMeasures:
+    listed = mpath.paths[:MAX_PATHS_LISTED]
     return MapMeasures(
-        sysfs=clean(found.map.sysfs),
+        sysfs=clean(mpath.map.sysfs),
         devs={path.id: clean(path.path.dev) for path in listed},
         priorities={path.id: path.path.pri for path in listed},
-        queueing_raw=clean(found.map.queueing),
-        path_faults=found.map.path_faults,
-        switch_grp=found.map.switch_grp,
-        map_loads=found.map.map_loads,
-        total_q_time=found.map.total_q_time,
-        q_timeouts=found.map.q_timeouts,
+        queueing_raw=clean(mpath.map.queueing),
+        path_faults=mpath.map.path_faults,
+        switch_grp=mpath.map.switch_grp,
+        map_loads=mpath.map.map_loads,
+        total_q_time=mpath.map.total_q_time,
+        q_timeouts=mpath.map.q_timeouts,
     )

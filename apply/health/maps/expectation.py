@@ -1,4 +1,4 @@
-"""How many paths a map of this node should have, and who says so. Pure."""
+"""The number of paths that a map should have on this node, and the source of that number."""
 
 from collections.abc import Collection
 
@@ -10,24 +10,24 @@ from apply.health.maps.inputs import HostView
 
 
 def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, present: Collection[str] = ()) -> PathExpectation:
-    """How many paths a map should have: the first source that says so wins. `present` are the identities of the paths that are there."""
+    """Return a map's expected paths from the first source that specifies them. `present` are the identities of its current paths."""
     settings = view.model.settings
-    own = lun.expected_paths if lun is not None else "none"
+    lun_setting = lun.expected_paths if lun is not None else "none"
     minimum = lun.min_paths if lun is not None and lun.min_paths is not None else settings.min_paths
-    if isinstance(own, int):
-        return PathExpectation(own, "configured", explicit=True, min_paths=minimum)
-    if own != "none" and isinstance(settings.expected_paths, int):
+    if isinstance(lun_setting, int):
+        return PathExpectation(lun_setting, "configured", explicit=True, min_paths=minimum)
+    if lun_setting != "none" and isinstance(settings.expected_paths, int):
         return PathExpectation(settings.expected_paths, "defaults", explicit=True, min_paths=minimum)
     accepted = baseline.source == "accepted"
-    known = {*baseline.identities, *present}
-    portals = expected_portals(view.model, view.node, wwid, known) if lun is not None and not accepted else {}
-    if own == "none" or settings.expected_paths == "none":
+    identities = {*baseline.identities, *present}
+    portals = expected_portals(view.model, view.node, wwid, identities) if lun is not None and not accepted else {}
+    if lun_setting == "none" or settings.expected_paths == "none":
         return PathExpectation(None, "none", min_paths=minimum if lun is not None else 1)
     if not (baseline.identities or portals):
         count = usual(view.peer_sizes.get(wwid, ()))
         source = "none" if count is None else "peers"
         return PathExpectation(count, source, min_paths=minimum, fewer_than_peers=len(present) < (count or 0))
-    missing = missing_portals(portals, known)
+    missing = missing_portals(portals, identities)
     names = frozenset((*baseline.identities, *missing))
     return PathExpectation(
         max(len(names), sum(map(len, portals.values()))),
@@ -40,6 +40,6 @@ def expectation(view: HostView, lun: Lun | None, wwid: str, baseline: Baseline, 
 
 
 def compared(view: HostView, wwid: str, baseline: Baseline) -> Compared:
-    """What was learned here beside what the other nodes have learned; who accepted the paths said that they are right."""
+    """Compare the learned path count with those of the other nodes. An accepted baseline is correct by definition."""
     peers = view.peer_sizes.get(wwid, ()) if baseline.source == "learned" else ()
     return compare(len(baseline.identities), baseline.agreed, peers)

@@ -1,4 +1,4 @@
-"""What is known of this host at one poll: the cells of its maps are made from it. Pure."""
+"""The inputs from which one poll derives the cells of this host's maps."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
@@ -18,15 +18,17 @@ from store.document import differing
 
 
 class HostView(Struct, frozen=True):
-    """Everything that one poll's cells are made from.
+    """All inputs of one poll's cells.
 
-    `now` is in monotonic seconds, `wall` in unix seconds. `sizes` are the maps' own, `path_sizes` those of their paths by device, as far as
-    the kernel told them. `topology` is None if the daemon could not be asked, and `failure` is then the
-    error's code. `allowed_since` (unix seconds) says when a WWID entered the allow-list; `peer_sizes` how many paths other nodes expect,
-    and `peer_priorities` the highest priority that any of them knows of it.
-    `learning` is False in maintenance and shortly after boot. `sessions` are the iSCSI sessions that are logged in: (target, portal).
-    `doing` is the daemon's own word for what it does, empty if it has none; `answered` (unix seconds) is when it last told of its maps, 0
-    if it never did.
+    `now` is in monotonic seconds and `wall` in unix seconds. `learning` is False during maintenance and shortly after boot.
+    `sessions` are the logged-in iSCSI sessions, as (target, portal).
+
+    `topology` is None if the daemon was unreachable, and `failure` is then the error code. `doing` is the daemon's own status,
+    which may be empty. `answered` is when it last listed its maps (unix seconds, 0 = never).
+
+    The mappings are keyed by WWID. `sizes` are the map sizes, and `path_sizes` the path sizes by device, where the kernel reported
+    them. `allowed_since` is when a LUN entered the allow-list (unix seconds). `peer_sizes` are the path counts that other nodes
+    expect, and `peer_priorities` the highest priority that any of them knows.
     """
 
     node: str
@@ -55,12 +57,12 @@ class HostView(Struct, frozen=True):
     answered: float = 0.0
 
     def expected_here(self, among: Iterable[str]) -> set[str]:
-        """Those of these LUNs of `expected` that this node should carry."""
+        """Return the WWIDs in `among` that this node should carry. All of them must be keys of `expected`."""
         luns = self.model.luns
         return {wwid for wwid in among if self.node in self.expected[wwid].nodes and wwid in luns and luns[wwid].enabled}
 
     def by_lun(self) -> list[Mapping[str, object]]:
-        """All that is known here of single LUNs beside their maps, and that the cell of a map may go by."""
+        """Return all per-LUN inputs, other than the maps themselves, on which a map's cell may depend."""
         differing = dict.fromkeys(self.outcome.differing if self.outcome else (), True)
         return [
             self.model.luns,
@@ -75,24 +77,24 @@ class HostView(Struct, frozen=True):
         ]
 
     def disk_acceptance(self, wwid: str) -> DiskAcceptance:
-        """Return what admins have accepted for the disk behind a LUN."""
+        """Return the admins' acceptances for the disk behind a LUN."""
         return self.disk_acceptances.get(wwid, NOTHING_ACCEPTED)
 
     def disk_record(self, wwid: str, baseline: Baseline) -> DiskRecord:
-        """Return what is remembered of a LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
+        """Return the record of a LUN's disk. The record of a LUN that is not enabled is not updated, so it does not apply."""
         return baseline.disk if wwid in self.model.enabled else DiskRecord()
 
     def may_carry(self, lun: Lun) -> bool:
-        """Whether a LUN may have a map on this node."""
+        """Return whether a LUN may have a map on this node."""
         return lun.enabled and (lun.nodes is None or self.node in lun.nodes)
 
     def does_otherwise(self, wwid: str) -> bool:
-        """Whether apply found that the map does something else than is configured."""
+        """Return whether the last apply found that the map differs from its configuration."""
         return self.outcome is not None and wwid in self.outcome.differing
 
 
 def same_for_health(one: Model, other: Model) -> bool:
-    """Whether two models make the same cells of a host: they differ at most in comments of LUNs and in what only multipathd is told."""
+    """Return whether two models yield the same cells, differing at most in LUN comments and in options that only multipathd uses."""
     if one.settings != other.settings or one.storages != other.storages:
         return False
     pairs = ((one.luns.get(wwid), other.luns.get(wwid)) for wwid in differing(one.luns, other.luns))

@@ -1,4 +1,4 @@
-"""The cell of a map that is expected here and that multipathd does not have, or of which nothing is known. Pure."""
+"""The cell of an expected map that multipathd does not have, or whose state is unknown."""
 
 from msgspec import UNSET
 from msgspec.structs import replace
@@ -26,24 +26,29 @@ from store.codes.maps import (
 from store.health.cells import MULTIPATH_MAP, Cell
 
 PENDING_SECONDS = 60.0
-"""How long a LUN may take from entering the allow-list, or from the beginning of an apply, or while the daemon starts, to having a map."""
+"""The grace period for a map to appear after its LUN enters the allow-list, an apply begins, or the daemon starts."""
 _WAS_THERE = frozenset({"healthy", "degraded", "failed"})
 
 
 def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baseline, before: Shown | None, busy_since: float | None) -> Cell:
-    """The cell of a map that is expected here and not in the answer. A map that was missing already is excused by nothing that goes on."""
+    """Build the cell of an expected map that the reply does not list. A map that was already missing gets no grace period."""
     if wwid in topology.unreadable or not topology.complete:
         return unknown_cell(view, wwid, DAEMON_GARBAGE, before, baseline)
     lun = view.model.luns.get(wwid)
-    seen = view.seen.get(wwid)
+    lun_paths = view.seen.get(wwid)
     expected, record = expectation(view, lun, wwid, baseline), view.disk_record(wwid, baseline)
     detail = MapDetail(
         alias=lun.alias if lun else None,
-        vendor=array_name(seen.vendor) if seen else "",
-        product=array_name(seen.product) if seen else "",
-        size_bytes=seen.size_bytes if seen else None,
+        vendor=array_name(lun_paths.vendor) if lun_paths else "",
+        product=array_name(lun_paths.product) if lun_paths else "",
+        size_bytes=lun_paths.size_bytes if lun_paths else None,
         allowed=True,
-        paths={**no_paths(), "visible": len(seen.hcil) if seen else 0, "expected": expected.count, "expected_source": expected.source},
+        paths={
+            **no_paths(),
+            "visible": len(lun_paths.hcil) if lun_paths else 0,
+            "expected": expected.count,
+            "expected_source": expected.source,
+        },
         missing_paths=sorted(expected.names),
         flags=[
             *record.risks,
@@ -54,11 +59,11 @@ def absent_cell(view: HostView, topology: Topology, wwid: str, baseline: Baselin
         baseline=list(baseline.identities),
         acked=baseline.told_acceptance(),
     ).told()
-    missed = before is not None and before.state == "missing"
+    was_missing = before is not None and before.state == "missing"
     new = _recent(view, view.allowed_since.get(wwid, float("-inf"))) and (before is None or before.state not in _WAS_THERE)
-    if (new or _applying(view)) and not missed:
+    if (new or _applying(view)) and not was_missing:
         return Cell(MULTIPATH_MAP, wwid, "pending", (APPLY_IN_PROGRESS,), detail, {}, view.wall)
-    if busy_since is not None and view.now - busy_since < PENDING_SECONDS and not missed:
+    if busy_since is not None and view.now - busy_since < PENDING_SECONDS and not was_missing:
         return Cell(MULTIPATH_MAP, wwid, "pending", (DAEMON_STARTING,), detail, {}, view.wall)
     return Cell(MULTIPATH_MAP, wwid, "missing", (_missing_reason(view, wwid),), detail, {}, view.wall)
 
@@ -68,7 +73,7 @@ def _recent(view: HostView, moment: float) -> bool:
 
 
 def _applying(view: HostView) -> bool:
-    """Whether an apply is under way that may bring the map: one that is held back, or lasts, hides nothing."""
+    """Return whether a running apply may still create the map. A deferred or long-running apply must not hide a missing map."""
     outcome = view.outcome
     if outcome is None or outcome.state is not ApplyState.PENDING or not _recent(view, outcome.since):
         return False
@@ -83,7 +88,7 @@ def _missing_reason(view: HostView, wwid: str) -> Code:
 
 
 def unknown_cell(view: HostView, wwid: str, code: Code, before: Shown | None, baseline: Baseline) -> Cell:
-    """The cell of a map of which nothing is known now, with what was known last. `code` says why."""
+    """Build the cell of a map whose state is unknown, including its last known detail. `code` is the reason."""
     lun = view.model.luns.get(wwid)
     last = before.last if before is not None and before.last else UNSET
     answered = view.answered if view.topology is None and view.answered else UNSET

@@ -1,4 +1,4 @@
-"""Path devices that exist on the host but are not part of their LUN's map. Pure."""
+"""Path devices that exist on the host but are not part of their LUN's map."""
 
 from collections.abc import Callable, Mapping
 
@@ -22,7 +22,7 @@ class OutsidePaths:
         `disks` maps the host's SCSI devices to their WWIDs, and `now` is monotonic. A device of size 0 is unmapped and is ignored.
         """
         maps = topology.by_wwid if topology is not None and disks else {}
-        members = {path.dev for found in maps.values() for group in found.path_groups for path in group.paths}
+        members = {path.dev for mpath in maps.values() for group in mpath.path_groups for path in group.paths}
         self._since = {(wwid, dev): self._since.get((wwid, dev), now) for dev, wwid in disks.items() if dev not in members and wwid in maps}
         outside: dict[str, dict[str, int]] = {}
         for (wwid, dev), since in self._since.items():

@@ -1,4 +1,4 @@
-"""What the paths of a map report about the disk behind them. Pure."""
+"""The disk attributes that the paths of a map report: serial number, vendor, product, size and LUN number."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -18,7 +18,7 @@ Value = TypeVar("Value", str, int)
 
 
 class SeenDisk(NamedTuple):
-    """What the paths say of the disk at their ends, as `MapDetail` tells it: sorted, bounded, without empty texts."""
+    """The disk attributes of all paths in the format of `MapDetail`: sorted, truncated, and without empty strings."""
 
     serials: Sequence[str]
     vendors: Sequence[str]
@@ -28,7 +28,7 @@ class SeenDisk(NamedTuple):
 
 
 class DiskFaults(NamedTuple):
-    """What is wrong with the disk behind a map: what makes it unsafe, what merely wants somebody to look, and hints."""
+    """The problems of the disk behind a map: those that make it unsafe, those that need attention, and informational flags."""
 
     unsafe: tuple[Code, ...] = ()
     faults: tuple[Code, ...] = ()
@@ -36,14 +36,15 @@ class DiskFaults(NamedTuple):
 
 
 Sizes = frozenset[tuple[int, int]]
-"""The sizes that paths tell, each as the smallest and the largest that it may be, in bytes."""
+"""The sizes that the paths report, each as a lower and an upper bound in bytes."""
 
 
 @dataclass(frozen=True)
 class Disk:
-    """The disk behind a LUN: what was seen of it, how that is told, and the size in bytes of which its paths and its map agreed last.
+    """The disk behind a LUN: its paths and the summary that its cell reports.
 
-    `exact` has the sizes of its paths by device, as far as the kernel told them.
+    `exact` has the path sizes by device, where the kernel reported them. `size` is the last size in bytes on which the paths and
+    the map agreed.
     """
 
     seen: Seen
@@ -54,23 +55,23 @@ class Disk:
 
 
 def look(seen: Seen, exact: Mapping[str, int], map_size: int | None, before: Disk | None) -> Disk:
-    """What is known of a disk after this poll. `exact` is as of `sizes_told`, `map_size` the map's own size in bytes."""
-    known = before is not None and before.seen is seen and before.exact == exact
-    sizes = before.sizes if before is not None and known else sizes_told(seen, exact)
+    """Return the state of a disk after this poll. `map_size` is in bytes. See `path_size_ranges` for `exact`."""
+    unchanged = before is not None and before.seen is seen and before.exact == exact
+    sizes = before.sizes if before is not None and unchanged else sizes_told(seen, exact)
     agreed = agreed_size(sizes, map_size)
     size = agreed if agreed is not None or before is None else before.size
-    if before is not None and known:
+    if before is not None and unchanged:
         return before if before.size == size else replace(before, size=size)
     return Disk(seen, exact, told_disk(seen, exact), sizes, size)
 
 
 def sizes_told(seen: Seen, exact: Mapping[str, int]) -> Sizes:
-    """What the paths say of the size: `exact` has the kernel's word by device, as far as it is known; multipathd rounds."""
+    """Return the path sizes. The kernel's `exact` sizes by device take precedence over multipathd's rounded ones."""
     return frozenset((size, size) for size in exact.values()) if exact else frozenset(map(size_range, seen.sizes))
 
 
 def told_disk(seen: Seen, exact: Mapping[str, int]) -> SeenDisk:
-    """What the paths say, bounded; `exact` as of `sizes_told`."""
+    """Summarize the disk attributes of a LUN's paths. See `path_size_ranges` for `exact`."""
     return SeenDisk(
         serials=_few(map(clean, seen.serials)),
         vendors=_few({clean(path.vendor) for path in seen.paths.values() if path.vendor}),
@@ -81,7 +82,7 @@ def told_disk(seen: Seen, exact: Mapping[str, int]) -> SeenDisk:
 
 
 def agreed_size(sizes: Sizes, map_size: int | None) -> int | None:
-    """The size of a LUN of which all paths and the map tell the same."""
+    """Return the size of a LUN if all paths and the map agree on it, or else None."""
     if map_size is None or len(sizes) != 1:
         return None
     [(low, high)] = sizes
@@ -89,7 +90,7 @@ def agreed_size(sizes: Sizes, map_size: int | None) -> int | None:
 
 
 def lun_number(hcil: str) -> int | None:
-    """The LUN number in `H:C:T:L`. In flat space addressing the kernel shows it with 0x4000 added (SAM-5, section 4.7.7.3)."""
+    """Return the LUN number in `H:C:T:L`. With flat space addressing the kernel adds 0x4000 to it (SAM-5, section 4.7.7.3)."""
     number = hcil.rpartition(":")[2]
     if not number.isdecimal():
         return None
@@ -97,7 +98,7 @@ def lun_number(hcil: str) -> int | None:
 
 
 def with_disk(listed: ListedPath, told: SeenPath | None, size: int | None, disk: SeenDisk) -> ListedPath:
-    """One path with what it says of the disk, as far as others of its map say otherwise; `size` is its exact one, if that is known."""
+    """Return the path with those disk attributes on which the map's paths disagree. `size` is its exact size, if known."""
     if told is None:
         return listed
     number = lun_number(told.hcil)
@@ -111,12 +112,12 @@ def with_disk(listed: ListedPath, told: SeenPath | None, size: int | None, disk:
 
 
 def differs(disk: SeenDisk) -> bool:
-    """Whether paths do not all say the same."""
+    """Return whether the paths disagree on any disk attribute."""
     return max(map(len, (disk.serials, disk.products, disk.path_sizes, disk.lun_numbers))) > 1
 
 
 def array_name(text: str) -> str:
-    """A vendor or a product as multipathd prints it; empty if it has none."""
+    """Sanitize a vendor or product name from multipathd. Return an empty string if it is the placeholder."""
     return "" if text == "##" else clean(text).strip()
 
 

@@ -1,9 +1,10 @@
-"""Native NVMe multipath as cells: a subsystem is judged by its controllers, its namespaces by the ANA states of their paths. Pure.
+"""The cells of native NVMe subsystems, diagnosed from the controller states and from each namespace's ANA states.
 
-A controller that is live serves what is optimized on it (active) and can serve what is not (standby). A namespace that a controller cannot
-reach for now (inaccessible, persistent loss) has one path less, which is the array's doing and no fault of the cable. A controller that
-connects or resets keeps its former class for a while, as a path that is being checked does, but only while other controllers carry the
-I/O. The kernel keeps the last ANA state of such a controller, so that state is ignored.
+A path through a live controller is active if it is optimized, and standby if it is not. A namespace that is inaccessible or in
+persistent loss on a controller has one path fewer. The array causes that, not the cabling.
+
+A connecting or resetting controller keeps its previous class for a while, like a path that is being checked, but only while other
+controllers carry the I/O. The kernel keeps the last ANA state of such a controller, so that state is ignored.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -43,7 +44,7 @@ _SEVERITY = (MapState.HEALTHY, MapState.PENDING, MapState.DEGRADED, MapState.FAI
 
 @dataclass(frozen=True)
 class Controller:
-    """One connection to a subsystem: its name in sysfs, its identity, its transport, its state in the kernel's words."""
+    """One connection to a subsystem: its sysfs name, path identity, transport and raw kernel state."""
 
     name: str
     id: str
@@ -53,7 +54,7 @@ class Controller:
 
 @dataclass(frozen=True)
 class Namespace:
-    """One namespace: `ana` holds the ANA state of its path by each controller's name; "" where the subsystem has no ANA."""
+    """One namespace. `ana` maps each controller name to the ANA state of that path, which is empty without ANA."""
 
     nsid: int
     wwid: str
@@ -63,7 +64,7 @@ class Namespace:
 
 @dataclass(frozen=True)
 class Subsystem:
-    """One subsystem."""
+    """One NVMe subsystem, as read from sysfs."""
 
     nqn: str
     model: str
@@ -75,7 +76,7 @@ class Subsystem:
 
 
 NvmeKey = tuple[str, str, int]
-"""Subsystem, controller's identity, namespace; 0 stands for the controller itself."""
+"""NQN, controller identity and NSID. The NSID 0 denotes the controller itself."""
 
 
 @dataclass(frozen=True)
@@ -87,28 +88,27 @@ class NvmeObserved:
 
 
 def path_class(controller: str, ana: str) -> tuple[PathClass, MaybeCode]:
-    """The class of a namespace's path by a controller in these states, and the reason code of what is wrong with it."""
+    """Classify a namespace's path by its controller state and ANA state. Return the class and the reason code, if any."""
     if controller in _TRANSIENT:
         return PathClass.TRANSIENT, ""
     if controller != "live":
         return PathClass.FAILED, CONTROLLER_LOST
     if ana in ANA_LOST:
         return PathClass.FAILED, ANA_INACCESSIBLE
-    found = _LIVE.get(ana)
-    return (PathClass.SUSPECT, PATH_SUSPECT) if found is None else (found, "")
+    cls = _LIVE.get(ana)
+    return (PathClass.SUSPECT, PATH_SUSPECT) if cls is None else (cls, "")
 
 
 def observe_nvme(
     subsystems: Iterable[Subsystem], baselines: Mapping[str, Baseline], before: Mapping[NvmeKey, PathMemory], now: float, wall: float
 ) -> NvmeObserved:
-    """Judge every subsystem. `now` is in monotonic seconds, `wall` in unix seconds; `baselines` are the controllers learned, by NQN,
-    and the namespaces learned (see `apply.health.nvme.namespaces`).
+    """Diagnose every subsystem. `now` is in monotonic seconds and `wall` in unix seconds.
 
-    A subsystem of which controllers are known and that is not there at all has failed: that is how one looks whose every connection the
-    kernel has given up.
+    `baselines` has the learned controllers by NQN, and the learned namespaces (see `apply.health.nvme.namespaces`). A subsystem
+    that has learned controllers but is absent has failed: the kernel removes a subsystem after giving up on all of its connections.
     """
     memory: dict[NvmeKey, PathMemory] = {}
-    present = {each.nqn: each for each in subsystems}
+    present = {entry.nqn: entry for entry in subsystems}
     cells = []
     for nqn in sorted(present.keys() | known_subsystems(baselines)):
         controllers, namespaces = baselines.get(nqn, Baseline()), baselines.get(BASELINE_PREFIX + nqn, Baseline())
@@ -138,9 +138,9 @@ def present_namespaces(subsystem: Subsystem) -> dict[str, Present]:
     """Return the namespaces by WWID. The WWID of a namespace that the kernel is just removing cannot be read, so it is left out."""
     ids = _identities(subsystem.controllers)
     return {
-        _wwid(each): Present(each.nsid, frozenset(ids[name] for name in each.ana if name in ids))
-        for each in subsystem.namespaces
-        if _wwid(each)
+        _wwid(namespace): Present(namespace.nsid, frozenset(ids[name] for name in namespace.ana if name in ids))
+        for namespace in subsystem.namespaces
+        if _wwid(namespace)
     }
 
 
@@ -149,13 +149,13 @@ def _wwid(namespace: Namespace) -> str:
 
 
 def live(subsystem: Subsystem) -> frozenset[str]:
-    """The identities of the controllers that are connected now."""
+    """Return the identities of the connected controllers."""
     ids = _identities(subsystem.controllers)
-    return frozenset(ids[each.name] for each in subsystem.controllers if each.state == "live")
+    return frozenset(ids[controller.name] for controller in subsystem.controllers if controller.state == "live")
 
 
 def connections(subsystem: Subsystem) -> frozenset[str]:
-    """The identities of all controllers that are there, connected or not."""
+    """Return the identities of all controllers, whether connected or not."""
     return frozenset(_identities(subsystem.controllers).values())
 
 
@@ -180,7 +180,7 @@ def _carries_io(controller: Controller, ana: str) -> bool:
 
 
 def _paths(subsystem: Subsystem, namespace: Namespace) -> list[tuple[Controller, str]]:
-    return [(each, namespace.ana[each.name]) for each in subsystem.controllers if each.name in namespace.ana]
+    return [(controller, namespace.ana[controller.name]) for controller in subsystem.controllers if controller.name in namespace.ana]
 
 
 def _awaited(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
@@ -190,7 +190,7 @@ def _awaited(subsystem: Subsystem, *, was_connected: bool) -> set[str]:
     """
     groups = [_paths(subsystem, namespace) for namespace in subsystem.namespaces]
     if groups or was_connected:
-        groups.append([(each, "") for each in subsystem.controllers])
+        groups.append([(ctrl, "") for ctrl in subsystem.controllers])
     stalled = (paths for paths in groups if not any(_carries_io(*path) for path in paths))
     return {controller.name for paths in stalled for controller, _ in paths if controller.state in _TRANSIENT}
 
@@ -204,9 +204,10 @@ def _judged(
     now: float,
     wall: float,
 ) -> Cell:
+    """Build the cell of an existing subsystem from its worst diagnosis, and record its path classes in `memory`."""
     ids = _identities(subsystem.controllers)
     remembered = (before.get((subsystem.nqn, identity, 0)) for identity in ids.values())
-    awaited = _awaited(subsystem, was_connected=any(each is not None and each.known is not None for each in remembered))
+    awaited = _awaited(subsystem, was_connected=any(entry is not None and entry.known is not None for entry in remembered))
 
     def settled(controller: Controller, ana: str, nsid: int) -> tuple[PathClass, MaybeCode]:
         raw, reason = (PathClass.FAILED, CONTROLLER_LOST) if controller.name in awaited else path_class(controller.state, ana)
@@ -216,32 +217,32 @@ def _judged(
             return cls, ANA_INACCESSIBLE if controller.state == "live" else CONTROLLER_LOST
         return cls, reason
 
-    known = frozenset(baseline.identities)
-    source = baseline.source if known else "none"
-    expected = PathExpectation(len(known) or None, source, known, explicit=source == "accepted", min_paths=1)
-    of_controllers = {each.name: settled(each, "", 0) for each in subsystem.controllers}
-    verdicts = [_verdict(of_controllers.values(), ids.values(), expected)]
+    learned = frozenset(baseline.identities)
+    source = baseline.source if learned else "none"
+    expected = PathExpectation(len(learned) or None, source, learned, explicit=source == "accepted", min_paths=1)
+    of_controllers = {ctrl.name: settled(ctrl, "", 0) for ctrl in subsystem.controllers}
+    diagnoses = [_verdict(of_controllers.values(), ids.values(), expected)]
     io_waits = bool(awaited)
     namespaces = []
     for namespace in subsystem.namespaces:
         paths, missing = _paths(subsystem, namespace), lost.paths.get(_wwid(namespace), [])
-        found = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
-        found += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
-        verdict = _verdict(found, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
-        verdicts.append(verdict)
+        path_classes = [settled(controller, ana, namespace.nsid) for controller, ana in paths]
+        path_classes += [(PathClass.FAILED, ANA_INACCESSIBLE)] * len(missing)
+        diagnosis = _verdict(path_classes, (), PathExpectation(None, "none", min_paths=1), accepted=baseline.accepts_non_optimized)
+        diagnoses.append(diagnosis)
         # The kernel queues I/O as long as a live controller has a path, even if the array reports that path as inaccessible.
-        io_waits |= verdict.state is MapState.FAILED and any(controller.state == "live" for controller, _ in paths)
+        io_waits |= diagnosis.state is MapState.FAILED and any(controller.state == "live" for controller, _ in paths)
         states = {ids[controller.name]: clean(ana) or "none" for controller, ana in paths}
         namespaces.append(
-            ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, verdict.state.value, states, missing or msgspec.UNSET)
+            ListedNamespace(namespace.nsid, _wwid(namespace), namespace.size_bytes, diagnosis.state.value, states, missing or msgspec.UNSET)
         )
-    worst = max(verdicts, key=lambda verdict: _SEVERITY.index(verdict.state))
-    why = [reason for verdict in verdicts for reason in verdict.reasons]
-    reasons = tuple(dict.fromkeys(CONTROLLER_LOST if reason == PATH_LOST else reason for reason in why))
-    if not reasons and not known and baseline.candidates and not lost.namespaces:
+    worst = max(diagnoses, key=lambda diagnosis: _SEVERITY.index(diagnosis.state))
+    all_reasons = [reason for diagnosis in diagnoses for reason in diagnosis.reasons]
+    reasons = tuple(dict.fromkeys(CONTROLLER_LOST if reason == PATH_LOST else reason for reason in all_reasons))
+    if not reasons and not learned and baseline.candidates and not lost.namespaces:
         reasons = (PATHS_NOT_LEARNED,)
     classes = {name: cls for name, (cls, _) in of_controllers.items()}
-    detail = _detail(subsystem, ids, classes, expected, verdicts[0], baseline)
+    detail = _detail(subsystem, ids, classes, expected, diagnoses[0], baseline)
     detail = msgspec.structs.replace(detail, namespaces=_worst_namespaces(namespaces), namespace_count=len(namespaces))
     if io_waits:
         detail = msgspec.structs.replace(detail, queueing="on", flags=[IO_HANGS, *detail.flags])
@@ -250,18 +251,18 @@ def _judged(
 
 def _worst_namespaces(namespaces: Collection[ListedNamespace]) -> list[ListedNamespace]:
     """Return as many namespaces as a cell lists, ordered by NSID. Those with problems take precedence."""
-    worst_first = sorted(namespaces, key=lambda each: (-_SEVERITY.index(MapState(each.state)), each.nsid))
-    return sorted(worst_first[:MOST_NAMESPACES], key=lambda each: each.nsid)
+    worst_first = sorted(namespaces, key=lambda entry: (-_SEVERITY.index(MapState(entry.state)), entry.nsid))
+    return sorted(worst_first[:MOST_NAMESPACES], key=lambda entry: entry.nsid)
 
 
 def _verdict(
-    found: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation, *, accepted: bool = False
+    paths: Iterable[tuple[PathClass, MaybeCode]], present: Iterable[str], expected: PathExpectation, *, accepted: bool = False
 ) -> Verdict:
-    """A connection that is not optimized serves I/O too, where a standby path of a SCSI disk does not.
+    """Diagnose a set of NVMe paths. Unlike a SCSI standby path, a non-optimized NVMe path serves I/O.
 
     `accepted` means that an admin has accepted having no optimized path.
     """
-    pairs = list(found)
+    pairs = list(paths)
     optimized = accepted or any(cls in SERVING for cls, _ in pairs)
     classes = [PathClass.ACTIVE if cls is PathClass.STANDBY else cls for cls, _ in pairs]
     faults = [reason for _, reason in pairs if reason]
@@ -269,12 +270,12 @@ def _verdict(
 
 
 def _identities(controllers: Sequence[Controller]) -> dict[str, str]:
-    """The identity of each controller by its name; equal ones are counted."""
+    """Return the identity of each controller by name. Equal identities are numbered."""
     counts: dict[str, int] = {}
     result = {}
-    for each in sorted(controllers, key=lambda c: (c.id, len(c.name), c.name)):
-        counts[each.id] = counts.get(each.id, 0) + 1
-        result[each.name] = counted(clean(each.id), counts[each.id])
+    for controller in sorted(controllers, key=lambda c: (c.id, len(c.name), c.name)):
+        counts[controller.id] = counts.get(controller.id, 0) + 1
+        result[controller.name] = counted(clean(controller.id), counts[controller.id])
     return result
 
 
@@ -283,7 +284,7 @@ def _detail(
     ids: Mapping[str, str],
     classes: Mapping[str, PathClass],
     expected: PathExpectation,
-    verdict: Verdict,
+    diagnosis: Verdict,
     baseline: Baseline,
 ) -> SubsystemDetail:
     count = list(classes.values()).count
@@ -292,7 +293,7 @@ def _detail(
         product=clean(subsystem.model).strip(),
         serial=clean(subsystem.serial).strip(),
         iopolicy=clean(subsystem.iopolicy),
-        redundancy=verdict.redundancy.value,
+        redundancy=diagnosis.redundancy.value,
         paths=PathCounts(
             usable=count(PathClass.ACTIVE) + count(PathClass.STANDBY),
             active=count(PathClass.ACTIVE),
@@ -306,8 +307,8 @@ def _detail(
         missing_paths=sorted(expected.names - set(names)),
         flags=[SINGLE_FAILURE_DOMAIN] if single_failure_domain(names) else [],
         path_list=[
-            ListedController(ids[each.name], classes[each.name].value, 0, clean(each.state))
-            for each in sorted(subsystem.controllers, key=lambda c: ids[c.name])
+            ListedController(ids[controller.name], classes[controller.name].value, 0, clean(controller.state))
+            for controller in sorted(subsystem.controllers, key=lambda c: ids[c.name])
         ],
         baseline=list(baseline.identities),
         acked=baseline.told_acceptance(),
@@ -315,4 +316,4 @@ def _detail(
 
 
 def _measures(subsystem: Subsystem, ids: Mapping[str, str]) -> SubsystemMeasures:
-    return SubsystemMeasures(clean(subsystem.firmware), {ids[each.name]: each.name for each in subsystem.controllers})
+    return SubsystemMeasures(clean(subsystem.firmware), {ids[controller.name]: controller.name for controller in subsystem.controllers})

@@ -1,4 +1,4 @@
-"""One poll's update of the controllers and namespaces that a node expects of its NVMe subsystems. Pure."""
+"""One poll's update of the controllers and namespaces that a node expects of its NVMe subsystems."""
 
 from collections.abc import Iterable, Mapping
 

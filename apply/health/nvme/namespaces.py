@@ -1,4 +1,4 @@
-"""The namespaces that a node expects of an NVMe subsystem, and those of them that are lost. Pure.
+"""The namespaces that a node expects of an NVMe subsystem, and those of them that are lost.
 
 They are stored as a `Baseline` of their own, next to the baseline of the subsystem's controllers. It has two kinds of entries:
 `WWID #NSID` for a namespace, and `WWID CONTROLLER` for a path to it. Only the WWID identifies a namespace. The NSID is kept for
@@ -17,7 +17,7 @@ BASELINE_PREFIX = "namespaces/"
 ACCEPTANCE_PREFIX = "lost-namespaces/"
 """With the NQN, the name of an acceptance under `ack/<node>/`.
 
-It lists the WWIDs and paths that are given up, not those that remain, because a node reports only some of its namespaces to its peers.
+It lists the WWIDs and paths that are dropped, not those that remain, because a node reports only some of its namespaces to its peers.
 """
 
 
@@ -50,14 +50,14 @@ def learn(baseline: Baseline, present: Mapping[str, Present], controllers: Colle
         wwid, _, rest = entry.partition(" ")
         if (wwid not in present) if rest.startswith("#") else (rest in controllers):
             entries.add(entry)
-    paths = {path_entry(wwid, each) for wwid, namespace in present.items() for each in namespace.controllers if each in controllers}
+    paths = {path_entry(wwid, ctrl) for wwid, namespace in present.items() for ctrl in namespace.controllers if ctrl in controllers}
     return replace(observe(replace(baseline, identities=tuple(sorted(entries))), paths, now, window), successors={})
 
 
 def give_up(baseline: Baseline, acceptance: Acceptance, now: float) -> Baseline:
     """Apply an acceptance once: stop expecting the namespaces and paths that it lists.
 
-    A permanent acceptance does not extend to the namespaces that an earlier one gave up for a limited time.
+    A permanent acceptance does not extend to the namespaces that an earlier one dropped for a limited time.
     """
     listed = set(acceptance.identities)
 

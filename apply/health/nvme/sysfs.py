@@ -1,7 +1,7 @@
-"""Native NVMe multipath as sysfs shows it: subsystems, their controllers, and the ANA state of each namespace by each controller.
+"""A sysfs reader for native NVMe multipath: subsystems, their controllers, and each namespace's ANA state per controller.
 
-multipathd does not list these (its JSON never holds foreign maps), and nothing has to be installed to read them. Attribute names:
-drivers/nvme/host/{core,multipath,fabrics}.c.
+multipathd does not list these devices, because its JSON never contains foreign maps. Reading them needs no additional software. The
+attribute names are from drivers/nvme/host/{core,multipath,fabrics}.c.
 """
 
 import os
@@ -23,26 +23,28 @@ _PATH = re.compile(r"nvme[0-9]+c([0-9]+)n([0-9]+)")
 
 @dataclass(frozen=True)
 class NvmeSysfs:
-    """The real host. `root` is where sysfs is mounted."""
+    """Reads the NVMe subsystems of the real host. `root` is the sysfs mount point."""
 
     root: Path = Path("/sys")
 
     def subsystems(self) -> tuple[Subsystem, ...]:
-        """The subsystems that several hosts may share, or that have several controllers; none where native multipath is switched off."""
-        if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # most hosts, at every poll
+        """Return the subsystems that hosts may share or that have several controllers, or none if native multipath is disabled."""
+        if not os.access(f"{self.root}/class/nvme-subsystem", os.F_OK):  # fast path for most hosts, on every poll
             return ()
         if _read(self.root / "module/nvme_core/parameters/multipath") == "N":
             return ()
-        found = (self._subsystem(path) for path in _children(self.root / "class" / "nvme-subsystem", re.compile(r"nvme-subsys[0-9]+")))
-        return tuple(sorted((each for each in found if each is not None), key=lambda each: each.nqn))[:MOST_SUBSYSTEMS]
+        subsystems = (self._subsystem(path) for path in _children(self.root / "class" / "nvme-subsystem", re.compile(r"nvme-subsys[0-9]+")))
+        return tuple(sorted((subsystem for subsystem in subsystems if subsystem is not None), key=lambda subsystem: subsystem.nqn))[
+            :MOST_SUBSYSTEMS
+        ]
 
     def _subsystem(self, path: Path) -> Subsystem | None:
         nqn = _read(path / "subsysnqn")
         if not nqn or _read(path / "subsystype") == "discovery":
             return None
-        controllers = {each.name: self._controller(each) for each in _children(path, _CONTROLLER)}
-        if not controllers or (len(controllers) == 1 and {each.transport for each in controllers.values()} == {"pcie"}):
-            return None  # a disk of this host alone
+        controllers = {entry.name: self._controller(entry) for entry in _children(path, _CONTROLLER)}
+        if not controllers or (len(controllers) == 1 and {entry.transport for entry in controllers.values()} == {"pcie"}):
+            return None  # a local disk
         heads = [self._namespace(path, head, controllers) for head in _children(path, _HEAD)]
         # A namespace that cannot have several paths has no head: its block device belongs to the controller.
         heads += [_read_namespace(device, {name: ""}) for name in controllers for device in _children(path / name, _HEAD)]
@@ -62,14 +64,14 @@ class NvmeSysfs:
         return Controller(path.name, identity.text(), transport, _read(path / "state"))
 
     def _namespace(self, path: Path, head: Path, controllers: dict[str, Controller]) -> Namespace:
-        """A head with its paths: `nvme0c1n2` is head `nvme0n2` by controller `nvme1`; without ANA the attribute is absent."""
+        """Read a namespace head and its paths. `nvme0c1n2` is head `nvme0n2` via controller `nvme1`. `ana_state` requires ANA."""
         instance = head.name.rpartition("n")[2]
         states: dict[str, str] = {}
         for controller in controllers:
-            for each in _children(path / controller, _PATH):
-                found = _PATH.fullmatch(each.name)
-                if found is not None and found[2] == instance:
-                    states[controller] = _read(each / "ana_state")
+            for device in _children(path / controller, _PATH):
+                match = _PATH.fullmatch(device.name)
+                if match is not None and match[2] == instance:
+                    states[controller] = _read(device / "ana_state")
         return _read_namespace(head, states)
 
 
