@@ -1,1 +1,1 @@
-"""Bringing this host to the wanted configuration, all or nothing."""
+"""The reconciler, which applies the desired configuration to this host as a journaled, all-or-nothing transaction."""

@@ -1,7 +1,7 @@
-"""Which lines of the allow-list are ours, and how they come and go.
+"""Ownership of allow-list lines: adding, removing and tracking the lines that Pathmesh manages.
 
-Ours is a line that we appended and that was absent before. A line that was there stays its writer's for ever, also if the same LUN is
-configured later. Without rows nothing is ours: that is the safe side.
+A line is managed only if Pathmesh appended it and it was absent before. An existing line is never taken over, even if its LUN is
+configured later. A line without an ownership row is unmanaged, which is the safe default.
 """
 
 import contextlib
@@ -24,53 +24,53 @@ from store.document import beyond
 from store.errors import PathmeshError
 
 RETRY_SECONDS = 2 * LONGEST_SECONDS
-"""How long a line that multipathd wrote back is left alone: each try costs a `reconfigure`."""
+"""How long to wait before removing a line again that multipathd wrote back. Each attempt costs a `reconfigure`."""
 _TRIES = 5
 
 
 @dataclass(frozen=True)
 class Guarded:
-    """Lines that may go now, and an error for each that may not."""
+    """The lines that may be removed now, and an error for each line that may not."""
 
     ready: tuple[str, ...]
     deferred: tuple[ApplyError, ...]
 
 
 class Ownership:
-    """The allow-list file together with its rows."""
+    """The allow-list file together with its ownership rows."""
 
-    def __init__(self, path: Path, ledger: Ledger, clock: Callable[[], float], in_use: InUse, reach: Reach) -> None:
+    def __init__(self, path: Path, store: Ledger, clock: Callable[[], float], in_use: InUse, reach: Reach) -> None:
         self._path = path
-        self._ledger = ledger
+        self._ledger = store
         self._clock = clock
         self._in_use = in_use
         self._reach = reach
 
     async def settled(self) -> Remembered:
-        """All records, after deciding about rows that an interrupted append left unconfirmed. Raises WwidsError.
+        """Resolve the unconfirmed rows of an interrupted append, and return all records. Raises WwidsError.
 
-        An append that broke off inside a line is taken back first; what is missing is then added anew, as a whole.
+        An append that stopped in the middle of a line is undone first. The missing lines are later added again in full.
         """
         allowed = read(self._path)
         await self._ledger.take_back(allowed.active, self._clock())
-        remembered = await self._ledger.load()
-        size = torn(remembered, allowed.content)
+        records = await self._ledger.load()
+        size = torn(records, allowed.content)
         if size is not None:
             with contextlib.suppress(WwidsChanged):
                 await cut(self._path, allowed, size)
             allowed = read(self._path)
-        confirmed, forgotten = settle(remembered, allowed.content)
+        confirmed, forgotten = settle(records, allowed.content)
         if not confirmed and not forgotten:
-            return remembered
+            return records
         await self._ledger.own(confirmed, forgotten)
         return await self._ledger.load()
 
     async def allow(
         self, journal: Journal, wanted: Collection[str], names: Mapping[str, str], others: Collection[str] = ()
     ) -> tuple[str, ...]:
-        """Allow what is missing of `wanted` and return it; `names` are what their maps are to be called. Raises WwidsError.
+        """Add the missing lines for `wanted` and return their WWIDs. `names` are the wanted map names. Raises WwidsError.
 
-        The rows that make the lines ours are durable before the lines. `others` get a line too, and no row: it is somebody else's.
+        The ownership rows are durable before the lines are written. `others` also get a line but no row, so they stay unmanaged.
         """
         for _ in range(_TRIES):
             before = read(self._path)
@@ -99,22 +99,22 @@ class Ownership:
         raise WwidsError(f"{self._path}: changes faster than lines can be added", code=WRITE_FAILED, hint="find out who writes it")
 
     async def withdraw(self, wwids: Collection[str]) -> None:
-        """Take out lines that were just added, as far as the disk lets: their LUNs get no drop-in. That needs no room."""
+        """Remove newly added lines whose LUNs will get no drop-in. This is best effort and needs no free disk space."""
         with contextlib.suppress(PathmeshError):
             await disable(self._path, wwids)
             await self._ledger.own({}, wwids)
 
     async def named(self, owned: Mapping[str, Owned], names: Mapping[str, str]) -> None:
-        """Keep down what the maps of our lines are called now."""
+        """Record the current map name of each managed line."""
         rows = {wwid: row for wwid, row in owned.items() if names.get(wwid, row.name) != row.name}
         if rows:
             await self._ledger.own({wwid: msgspec.structs.replace(row, name=names[wwid]) for wwid, row in rows.items()})
 
     async def guarded(self, plan: Plan, owned: Mapping[str, Owned], *, force: bool) -> Guarded:
-        """Which of the plan's unwanted lines may go. A line that is gone already needs no guard: only its row is left."""
+        """Determine which of the plan's unwanted lines may be removed. If a line is already gone, its row needs no check."""
         active = read(self._path).active
         ready = []
-        deferred = [_deferred(wwid, why) for wwid, why in plan.kept.items()]
+        deferred = [_deferred(wwid, cause) for wwid, cause in plan.kept.items()]
         for wwid in plan.prune:
             reason = await self._guard(wwid, owned[wwid], force=force) if wwid in active else ""
             if reason:
@@ -129,7 +129,7 @@ class Ownership:
         return await self._in_use.reason(wwid, row.name)
 
     async def disable(self, wwids: Collection[str]) -> frozenset[str]:
-        """Take our lines out; returns those WWIDs that a line of somebody else still allows. Raises WwidsError."""
+        """Disable managed lines, and return the WWIDs that an unmanaged line still allows. Raises WwidsError."""
         await disable(self._path, wwids)
         self._reach("apply.pruned")
         return read(self._path).active.intersection(wwids)
@@ -137,16 +137,17 @@ class Ownership:
     async def forget(
         self, owned: Mapping[str, Owned], wwids: Collection[str], others: Collection[str]
     ) -> tuple[tuple[str, ...], tuple[ApplyError, ...]]:
-        """Drop the rows of lines that are gone, after the daemon has read its files; returns them, and an error for each that came back.
+        """Delete the rows of removed lines after a reconfigure. Return their WWIDs, and an error for each line that came back.
 
-        multipathd writes the line of a map in use back: it stays ours and is tried again later. `others` is what `disable` returned.
+        multipathd rewrites the line of a map that is in use. Such a line stays managed, and its removal is retried later. `others`
+        is the result of `disable`.
         """
-        back = sorted(read(self._path).active.intersection(wwids) - set(others))
+        restored = sorted(read(self._path).active.intersection(wwids) - set(others))
         until = self._clock() + RETRY_SECONDS
-        rows = {wwid: msgspec.structs.replace(owned[wwid], deferred_until=until) for wwid in back}
+        rows = {wwid: msgspec.structs.replace(owned[wwid], deferred_until=until) for wwid in restored}
         gone = tuple(sorted(set(wwids) - rows.keys()))
         await self._ledger.own(rows, gone)
-        return gone, tuple(_deferred(wwid, "in use: multipathd put it back") for wwid in back)
+        return gone, tuple(_deferred(wwid, "in use: multipathd put it back") for wwid in restored)
 
 
 def _deferred(wwid: str, why: str) -> ApplyError:

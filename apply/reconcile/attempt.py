@@ -1,4 +1,4 @@
-"""One pass of a reconcile: what it wants, what it found, what it did, and what it comes to. Pure."""
+"""The state of one reconcile attempt, and the journal, outcome and preview that are derived from it."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -23,14 +23,15 @@ from store.errors import PathmeshError, UnavailableError
 
 @dataclass
 class Attempt:
-    """One pass of `converge`: what is wanted, what was found, and what was done so far.
+    """One pass of `converge`: the desired state, the state found on the host, and the progress so far.
 
-    `saved` is what a roll-back puts back. `kept_names` are names of maps whose LUNs are configured no more, by WWID, and what
-    uses each. Of maps that never were, `noted` are the names that our files kept so far, and `others` get a line in the allow-list that
-    is not ours. `queueing` are the LUNs that keep their `no_path_retry` as yet, by WWID.
-
-    `reassigned` are removed LUNs whose alias another LUN is to get, by WWID, each with what still uses its map (empty if nothing does).
-    `sacrificed` are the maps that a forced apply may damage.
+    - `saved`: the files that a rollback restores.
+    - `retained_names`: the name and user of each map in use whose LUN is no longer configured, by WWID.
+    - `unmanaged_names`: the names that the managed files have preserved so far for maps that were never configured.
+    - `unmanaged_wwids`: never-configured maps that get an unmanaged line in the allow-list.
+    - `queueing`: the LUNs that retain their `no_path_retry` for now, by WWID.
+    - `reassigned`: removed LUNs whose alias goes to another LUN, by WWID, each with the user of its map (empty if unused).
+    - `sacrificed`: the maps that a forced apply may damage.
     """
 
     desired: Desired
@@ -57,7 +58,7 @@ class Attempt:
 
     @property
     def open(self) -> Journal:
-        """The open journal; every step that needs it comes after it was written."""
+        """The open journal. Every step that needs it runs after it was written."""
         assert self.journal is not None
         return self.journal
 
@@ -68,7 +69,7 @@ class Attempt:
 
     @cached_property
     def saved_main(self) -> MainFile:
-        """What the verified main file sets."""
+        """The settings of the verified main file."""
         return read_main_file(text_of(self.saved.get(MAIN)))
 
     @cached_property
@@ -78,44 +79,44 @@ class Attempt:
 
     @property
     def managed(self) -> frozenset[str]:
-        """The LUNs whose maps are ours to name."""
+        """The LUNs whose map names Pathmesh controls."""
         return self.desired.allow_list.union(self.remembered.owned, self.kept_names)
 
     @property
     def waiting(self) -> tuple[ApplyError, ...]:
-        """What has to stay as yet: an error for each line, and for each name whose line is not told of."""
-        told_of = {error.wwid for error in self.deferred}
+        """The postponed removals: an error for each line, and for each retained name whose line is not already reported."""
+        reported = {error.wwid for error in self.deferred}
         names = (
             ApplyError(PRUNE_DEFERRED, f"{wwid} keeps its name {name!r}: in use: {use}", wwid=wwid)
             for wwid, (name, use) in self.kept_names.items()
-            if wwid not in told_of
+            if wwid not in reported
         )
         return (*self.deferred, *names)
 
     @property
     def to_free(self) -> frozenset[str]:
-        """The LUNs whose maps must give up their names before other LUNs can get them."""
+        """The LUNs whose maps must release their names before other LUNs can get them."""
         if self.before is None:
             return frozenset()
-        known = self.saved_main.luns
-        arriving = {wwid for wwid in beyond(self.names, self.before.names) if wwid in self.before.seen or wwid not in known}
+        verified = self.saved_main.luns
+        arriving = {wwid for wwid in beyond(self.names, self.before.names) if wwid in self.before.seen or wwid not in verified}
         return names_to_free(self.names, self.before.names, arriving, {wwid for wwid, use in self.reassigned.items() if not use})
 
     @property
     def frees(self) -> bool:
-        """Whether a LUN has the name that another one is to have: then names are taken away first, though all files may be as they should.
+        """Whether a LUN holds a name that another LUN needs. Such names are released first, even if all files are already correct.
 
-        So it is after names were swapped while the daemon still dealt with something else: it refused them, and does not try again. A
-        name that somebody's own file gives is not given up, whatever ours says.
+        This happens when names were swapped while the daemon was busy: it refused them and does not retry. A name that a foreign
+        file sets is never released, regardless of the managed file.
         """
         if self.main is None or self.before is None:
             return False
-        names, given = self.before.names, self.before.luns
-        return any(self.plan.touches or given.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
+        names, blocks = self.before.names, self.before.luns
+        return any(self.plan.touches or blocks.get(wwid, {}).get("alias") != names[wwid] for wwid in self.to_free)
 
     @property
     def must_tell(self) -> bool:
-        """Whether the daemon has to read its files, for what this attempt writes or for what an interrupted one may have."""
+        """Whether the daemon must reread its files, because of this attempt's writes or those of an interrupted attempt."""
         return self.plan.touches or self.remembered.journal is not None or bool(self.remembered.pruning) or self.frees
 
     @property
@@ -125,48 +126,48 @@ class Attempt:
 
 
 def neutral_main(attempt: Attempt, main: RenderedFile) -> RenderedFile:
-    """The main file in which the LUNs whose names others take have none."""
+    """Return the main file without the aliases that other LUNs are about to take."""
     text = attempt.desired.rendered.main.without_aliases(attempt.to_free).text()
     return replace(main, content=with_body(main.content, text))
 
 
 def intent(attempt: Attempt, present: Mapping[str, bytes], allowed: AllowList) -> Journal:
-    """The journal to open, with all of an open one that still matters. `present` are our files as they are on the disk."""
+    """Build the journal to open, carrying over what still applies from an open one. `present` are the managed files on disk."""
     old = attempt.remembered.journal
-    takes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.ready)
-    changes = attempt.plan.touches or takes_lines or attempt.frees
-    heard = old is not None and old.told and old.desired == attempt.desired.digest and not changes
-    leaving = attempt.sacrificed.union(attempt.ready)  # what waits is still in use
+    removes_lines = attempt.desired.empty and not allowed.active.isdisjoint(attempt.ready)
+    changes = attempt.plan.touches or removes_lines or attempt.frees
+    already_sent = old is not None and old.told and old.desired == attempt.desired.digest and not changes
+    leaving = attempt.sacrificed.union(attempt.ready)  # maps whose removal is deferred are still in use
     worked = {**(working_maps(attempt.before) if attempt.before else {}), **(old.working if old else {})}
     return Journal(
         attempt.desired.digest,
         {name: _known_hashes(attempt, name, present.get(name)) for name in NAMES},
-        told=heard or not (attempt.must_tell or takes_lines),
+        told=already_sent or not (attempt.must_tell or removes_lines),
         working={wwid: name for wwid, name in worked.items() if wwid not in leaving} if leaving else worked,
         saved=hashes_of(attempt.saved),
     )
 
 
 def _known_hashes(attempt: Attempt, name: str, present: bytes | None) -> tuple[str, ...]:
-    """The newest hashes of one file. The one that is on the disk now is among them, however many attempts ago it was written."""
-    known = [*attempt.remembered.known_hashes(name)]
-    if present is not None and is_managed(present, known):
-        known.append(sha256(present))
+    """Return the most recent hashes of one file. They include the managed file on disk, however long ago it was written."""
+    hashes = [*attempt.remembered.known_hashes(name)]
+    if present is not None and is_managed(present, hashes):
+        hashes.append(sha256(present))
     wanted = attempt.desired.rendered.files.get(name)
     if wanted is not None:
-        known.append(sha256(wanted.content))
+        hashes.append(sha256(wanted.content))
         if name == MAIN and attempt.to_free:
-            known.append(sha256(neutral_main(attempt, wanted).content))
-    return tuple(reversed([*dict.fromkeys(reversed(known))][:KNOWN_HASHES]))
+            hashes.append(sha256(neutral_main(attempt, wanted).content))
+    return tuple(reversed([*dict.fromkeys(reversed(hashes))][:KNOWN_HASHES]))
 
 
 def told(error: PathmeshError) -> ApplyError:
-    """An error as the outcome tells it. A request that is refused as malformed was made by ourselves."""
+    """Convert an exception to an outcome error. A request rejected as malformed came from Pathmesh, so it is an internal error."""
     return ApplyError(error.code if isinstance(error, UnavailableError) else INTERNAL, error.message, error.hint)
 
 
 def judged(attempt: Attempt, findings: Findings, now: float) -> ApplyOutcome:
-    """The outcome after the host was read back. What waits for a line to go is an error that fails nothing."""
+    """Return the outcome after verification. A postponed removal is listed as an error but does not fail the apply."""
     notes = [*attempt.notes, *findings.notes]
     if attempt.restart_pid:
         notes.append(ApplyError(RESTART_REQUIRED, "marginal_pathgroups fpin changed"))
@@ -179,14 +180,14 @@ def judged(attempt: Attempt, findings: Findings, now: float) -> ApplyOutcome:
 
 
 def finished(attempt: Attempt, state: ApplyState, errors: Collection[ApplyError], now: float, *, applied: bool = False) -> ApplyOutcome:
-    """The outcome of an attempt that ends here; `applied` if what it wants is in effect."""
+    """Return the outcome of an attempt that ends now. `applied` means that the desired configuration is in effect."""
     outcome = outcome_of(attempt.desired, attempt.remembered, state, errors, attempt.notes, applied=applied, now=now)
     return msgspec.structs.replace(outcome, added=attempt.added, removed=attempt.removed, changed=attempt.changed)
 
 
 def outcome_of(
     desired: Desired,
-    remembered: Remembered,
+    records: Remembered,
     state: ApplyState,
     errors: Collection[ApplyError],
     notes: Collection[ApplyError] = (),
@@ -194,8 +195,8 @@ def outcome_of(
     applied: bool = False,
     now: float,
 ) -> ApplyOutcome:
-    """An outcome that carries on the one before: what was applied when, and which faults are old. `now` is in unix seconds."""
-    last = remembered.outcome or ApplyOutcome(state, desired.digest)
+    """Build an outcome that continues the previous one's last apply and error history. `now` is in unix seconds."""
+    last = records.outcome or ApplyOutcome(state, desired.digest)
     digest, at = (desired.digest, now) if applied and last.applied != desired.digest else (last.applied, last.at)
     return ApplyOutcome(
         state,
@@ -204,20 +205,26 @@ def outcome_of(
         at,
         carry_on(list(errors), last.errors, now, counted=state is ApplyState.FAILED),
         carry_on(list(notes), last.notes, now, counted=False),
-        since=last.since if last.state is state and remembered.outcome else now,
+        since=last.since if last.state is state and records.outcome else now,
         keeps_names=True,
     )
 
 
 @dataclass(frozen=True)
 class Preview:
-    """`append` and `disable` are lines of the allow-list by WWID; `deferred` says which lines stay, and why.
+    """The changes that a reconcile would make.
 
-    `renamed` are maps that get another name (WWID to old and new name), `made` visible LUNs that get a map, `released` maps that may go
-    once they are unused. `refused` says why nothing would be written at all. `daemon` is False if it could not be asked: then nothing is
-    known of maps. `kept_names` are names in use that stay, by WWID, though their LUNs are configured no more; `friendly_names` is the file
-    with those of maps that never were. `standing` are files of ours that stay as they are, whatever their headers say. `overrides` is
-    the file of them that was verified last.
+    - `append`, `disable`: the allow-list lines to add and remove, by WWID.
+    - `deferred`: the lines that stay, with the reason.
+    - `renamed`: the maps that get another name, as WWID to (old, new).
+    - `made`: the visible LUNs that get a map.
+    - `released`: the maps that may disappear once they are unused.
+    - `refused`: the reasons why nothing would be written.
+    - `daemon`: False if multipathd was unreachable, so that nothing is known about maps.
+    - `kept_names`: the names in use that stay although their LUNs are no longer configured, by WWID.
+    - `friendly_names`: the file with the names of maps that were never configured.
+    - `standing`: the managed files that stay unchanged, even if their headers are outdated.
+    - `overrides`: the last verified overrides file.
     """
 
     append: tuple[str, ...] = ()
@@ -243,16 +250,16 @@ def preview(
     deferred: Sequence[ApplyError] = (),
     refused: Sequence[ApplyError] = (),
 ) -> Preview:
-    """`names` are the wanted map names of all allow-listed LUNs by WWID."""
-    there = live.names if live is not None else {}
-    seen = live.seen if live is not None else {}
+    """Build a preview. `names` are the wanted map names of all allow-listed LUNs, by WWID."""
+    present = live.names if live is not None else {}
+    visible = live.seen if live is not None else {}
     return Preview(
         tuple(append),
         tuple(disable),
         tuple(deferred),
-        {wwid: (there[wwid], name) for wwid, name in sorted(names.items()) if there.get(wwid, name) != name},
-        tuple(wwid for wwid in sorted(names) if wwid in seen and wwid not in there),
-        tuple(wwid for wwid in disable if wwid in there),
+        {wwid: (present[wwid], name) for wwid, name in sorted(names.items()) if present.get(wwid, name) != name},
+        tuple(wwid for wwid in sorted(names) if wwid in visible and wwid not in present),
+        tuple(wwid for wwid in disable if wwid in present),
         tuple(refused),
         live is not None,
     )

@@ -1,4 +1,4 @@
-"""How long to wait before a failed reconcile is tried again."""
+"""Exponential backoff for retrying a failed reconcile."""
 
 from dataclasses import dataclass
 
@@ -8,24 +8,24 @@ LONGEST_SECONDS = 300.0
 
 @dataclass(frozen=True)
 class Backoff:
-    """The wait doubles with each failure for one digest, from 10 s to 5 min; a new digest starts afresh and is tried at once."""
+    """The delay doubles with each failure of one digest, from 10 s to 5 min. A new digest is tried immediately."""
 
     digest: str = ""
     failures: int = 0
 
     @property
     def seconds(self) -> float:
-        """The wait before the next try; 0 after a success or for a new digest."""
+        """The delay before the next attempt. It is 0 after a success or for a new digest."""
         return 0.0 if not self.failures else min(LONGEST_SECONDS, FIRST_SECONDS * 2 ** min(self.failures - 1, 16))
 
     def failed(self, digest: str) -> "Backoff":
-        """After a failure to apply `digest`."""
+        """Return the backoff after a failure to apply `digest`."""
         return Backoff(digest, self.failures + 1 if digest == self.digest else 1)
 
     def wanted(self, digest: str) -> "Backoff":
-        """When `digest` is what is wanted now."""
+        """Return the backoff for the desired `digest`, which is reset if the digest has changed."""
         return self if digest == self.digest else Backoff(digest)
 
     def succeeded(self, digest: str) -> "Backoff":
-        """After `digest` was applied."""
+        """Return the backoff after `digest` was applied."""
         return Backoff(digest)

@@ -1,6 +1,7 @@
-"""Configuration files of others that multipathd reads beside ours, as far as it ignores what they say or would break on it. Pure.
+"""Checks of the foreign configuration files that multipathd reads, for settings that it would ignore or fail on.
 
-Nobody can refuse them, and multipathd tells of them only in its log: a map goes on with what it had, until it has to be loaded anew.
+Pathmesh cannot reject these files, and multipathd reports the errors only in its log. A map keeps its old settings until it has to
+be reloaded.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,23 +14,23 @@ from apply.syntax.reader import Statement, SyntaxFault, parse
 from store.codes.host import LOCAL_FILE_BROKEN
 
 SHOWN = 3
-"""Faults of one file that are told one by one; the last note counts the rest."""
+"""The number of errors per file that are listed individually. A final note counts the rest."""
 
 
 def broken_files(files: Mapping[str, str]) -> Iterator[ApplyError]:
-    """A note for each of the first faults of each file; `files` are texts by path. A file that is too large to be one is not read."""
+    """Yield a note for each of the first errors in each file. `files` maps paths to texts. Implausibly large files are skipped."""
     for path, text in files.items():
-        found = _faults(text) if len(text) <= MAX_BYTES else ()
-        for message in found[:SHOWN]:
+        errors = _faults(text) if len(text) <= MAX_BYTES else ()
+        for message in errors[:SHOWN]:
             yield ApplyError(LOCAL_FILE_BROKEN, f"{path}, {message}")
-        if len(found) > SHOWN:
-            yield ApplyError(LOCAL_FILE_BROKEN, f"{path}: {len(found) - SHOWN} more faults")
+        if len(errors) > SHOWN:
+            yield ApplyError(LOCAL_FILE_BROKEN, f"{path}: {len(errors) - SHOWN} more faults")
 
 
 @lru_cache(maxsize=64)
 def _faults(text: str) -> tuple[str, ...]:
-    root, faults = parse(text)
-    return tuple(f"line {line}, column {column}: {message}" for line, column, message in sorted([*faults, *_values(FILE, root)]))
+    root, errors = parse(text)
+    return tuple(f"line {line}, column {column}: {message}" for line, column, message in sorted([*errors, *_values(FILE, root)]))
 
 
 def _values(grammar: KnownSection, section: Statement) -> Iterator[SyntaxFault]:

@@ -1,9 +1,11 @@
-"""What this node remembers of its own hand on the host: the open intent, the last outcome, and whose allow-list lines are ours.
+"""The write-ahead journal of a reconcile, the ownership rows of allow-list lines, and the rules for crash recovery.
 
-Rows of ownership are written before the lines they stand for. A row without confirmation, found after a crash, is ours only if our very
-append is all that distinguishes the file from what it was before; anything else is somebody else's, for ever. An append that broke off
-inside a line is ours too, for nobody else writes half a line of it: it is taken back. So is a line that was enabled in place, for the tools
-append: it counts as ours if nothing else of the file's former self has changed.
+An ownership row is written before its line and confirmed afterwards. After a crash, an unconfirmed row counts only if the file
+differs from its previous content by exactly the journaled append. Otherwise the line is permanently unmanaged.
+
+An append that stopped in the middle of a line is attributed to Pathmesh and undone, because no other program writes half of such a
+line. A line that was enabled in place is attributed to Pathmesh too, because multipath-tools only append. It counts as managed if
+the rest of the previous content is unchanged.
 """
 
 import hashlib
@@ -16,13 +18,13 @@ from apply.cells.apply_outcome import ApplyOutcome
 from apply.files.allow_list import with_marks
 
 KNOWN_HASHES = 8
-"""Hashes kept of one file while attempts are interrupted again and again; each attempt adds at most two."""
+"""The number of hashes retained per file across repeatedly interrupted attempts. Each attempt adds at most two."""
 
 
 class Appending(msgspec.Struct, frozen=True):
-    """An append to the allow-list that may or may not have happened: the file before it, and the exact bytes with the WWIDs in them.
+    """An allow-list append that may or may not have happened: the file's previous size and hash, the exact bytes, and their WWIDs.
 
-    `enabled` are disabled lines that were to be enabled in place, WWID to offset.
+    `enabled` has the offset of each disabled line that was to be enabled in place, by WWID.
     """
 
     size: int
@@ -33,11 +35,11 @@ class Appending(msgspec.Struct, frozen=True):
 
 
 class Journal(msgspec.Struct, frozen=True):
-    """An open intent.
+    """The intent record of an attempt in progress. The field names are stored.
 
-    `hashes` are those by which each of our files is recognised meanwhile, and `saved` those of the kept copies that a roll-back puts back,
-    by name: what has none was not there. `told`: multipathd was told to read the files. `working` are the maps (WWID to name) that worked
-    before, which the new configuration has to leave working.
+    `hashes` identify each managed file while the journal is open. `saved` has the hashes of the backup copies that a rollback
+    restores, by file name. A file without an entry did not exist. `told` is True once `reconfigure` was sent. `working` are the
+    maps (WWID to name) that worked before and must still work with the new configuration.
     """
 
     desired: str
@@ -49,9 +51,9 @@ class Journal(msgspec.Struct, frozen=True):
 
 
 class CommittedFiles(msgspec.Struct, frozen=True):
-    """The last verified state: the hash of each file of ours, and the fingerprint of all of multipath's configuration files.
+    """The last verified state: the hash of each managed file, and a fingerprint of all multipath configuration files.
 
-    `restart_pid`: the daemon's process that has to be replaced before all of it takes effect; 0 = none.
+    `restart_pid` is the multipathd process that must be restarted before everything takes effect, or 0.
     """
 
     hashes: Mapping[str, str] = {}
@@ -60,9 +62,10 @@ class CommittedFiles(msgspec.Struct, frozen=True):
 
 
 class Owned(msgspec.Struct, frozen=True):
-    """One allow-list line of ours. `deferred_until` (unix seconds): multipathd put it back because it is in use; not to be tried before.
+    """The ownership row of one managed allow-list line.
 
-    `name` is what its map was last called by our configuration: lines of fstab may name it so after that has gone.
+    If multipathd rewrote the line because its map is in use, removal is not retried before `deferred_until` (unix seconds). `name`
+    is the map's last configured name, which fstab may still use after the LUN is removed from the configuration.
     """
 
     added_at: float
@@ -74,7 +77,7 @@ class Owned(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class Remembered:
-    """All records at one moment."""
+    """A snapshot of all of the reconciler's stored records."""
 
     journal: Journal | None = None
     outcome: ApplyOutcome | None = None
@@ -82,37 +85,37 @@ class Remembered:
     pruning: tuple[str, ...] = ()
     owned: Mapping[str, Owned] = field(default_factory=dict)
     newer: frozenset[str] = frozenset()
-    """Files that were verified here after these records were written, as far as the files themselves tell, or what is kept beside them."""
+    """The files that were verified after these records were written, according to their own content or the data stored with them."""
     written: Mapping[str, str] = field(default_factory=dict)
-    """The hash of each file of ours as the record on this host tells it: that outlives the others."""
+    """The hash of each managed file according to the ownership file on the host, which outlives the database."""
 
     @property
     def inherited(self) -> bool:
-        """Whether something here is ours from a former life of this node, and these records have never seen an apply."""
+        """Whether the host has managed files or lines from an earlier installation of this node, and no apply is recorded yet."""
         return not self.committed.fingerprint and self.journal is None and bool(self.newer or self.owned)
 
     def known_hashes(self, name: str) -> tuple[str, ...]:
-        """The hashes that make the file `name` ours, oldest first."""
+        """Return the hashes that identify the file `name` as managed, oldest first."""
         last_good = [hashes[name] for hashes in (self.committed.hashes, self.journal.saved if self.journal else {}) if name in hashes]
         return (*dict.fromkeys(last_good), *(self.journal.hashes.get(name, ()) if self.journal else ()))
 
 
-def settle(remembered: Remembered, content: bytes) -> tuple[dict[str, Owned], frozenset[str]]:
-    """Decide about unconfirmed rows from the allow-list's bytes: the rows to confirm, and those to forget."""
-    open_rows = {wwid: row for wwid, row in remembered.owned.items() if not row.confirmed}
-    appending = remembered.journal.appending if remembered.journal else None
+def settle(records: Remembered, content: bytes) -> tuple[dict[str, Owned], frozenset[str]]:
+    """Resolve the unconfirmed rows from the allow-list's content. Return the rows to confirm and the WWIDs to forget."""
+    open_rows = {wwid: row for wwid, row in records.owned.items() if not row.confirmed}
+    appending = records.journal.appending if records.journal else None
     written = _written(appending, content) if appending else frozenset()
     confirmed = {wwid: msgspec.structs.replace(row, confirmed=True) for wwid, row in open_rows.items() if wwid in written}
     return confirmed, frozenset(open_rows.keys() - confirmed.keys())
 
 
-def torn(remembered: Remembered, content: bytes) -> int | None:
-    """The allow-list's size before our append, if that broke off inside a line; None if it did not.
+def torn(records: Remembered, content: bytes) -> int | None:
+    """Return the allow-list's previous size if the journaled append stopped in the middle of a line, or else None.
 
-    Whole lines of it are no sign of us: the tools, or a person, may have written just these while we were dead.
+    Complete lines prove nothing, because multipath-tools or an admin may have written the same lines while the agent was down.
     """
-    appending = remembered.journal.appending if remembered.journal else None
-    if appending is None or any(wwid not in remembered.owned or remembered.owned[wwid].confirmed for wwid in appending.wwids):
+    appending = records.journal.appending if records.journal else None
+    if appending is None or any(wwid not in records.owned or records.owned[wwid].confirmed for wwid in appending.wwids):
         return None
     added = _added(appending, content)
     if not added or added.endswith(b"\n") or not appending.payload.startswith(added):
@@ -122,7 +125,7 @@ def torn(remembered: Remembered, content: bytes) -> int | None:
 
 
 def _written(appending: Appending, content: bytes) -> frozenset[str]:
-    """The WWIDs that we allowed: all that our append put there, if the file is its former self plus exactly that, and enabled lines."""
+    """Return the WWIDs that Pathmesh allowed: the lines enabled in place, and the appended ones if exactly they were added."""
     added = _added(appending, content)
     if added is None:
         return frozenset()
@@ -131,7 +134,7 @@ def _written(appending: Appending, content: bytes) -> frozenset[str]:
 
 
 def _added(appending: Appending, content: bytes) -> bytes | None:
-    """What follows the file's former self; None if that is not there any more."""
+    """Return the bytes after the file's previous content, or None if that content has changed."""
     before, added = content[: appending.size], content[appending.size :]
     former = with_marks(before, appending.enabled.values(), b"#")
     return added if hashlib.sha256(former).hexdigest() == appending.sha256 else None

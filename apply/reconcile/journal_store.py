@@ -1,4 +1,4 @@
-"""Where a node keeps what it remembers of its own hand on the host: in its database, and in a note beside multipath's files."""
+"""Storage for the reconciler's journal and ownership rows: the database, mirrored to an ownership file on the host."""
 
 from collections.abc import Collection, Iterable, Mapping
 from sys import intern
@@ -17,16 +17,16 @@ KIND = "apply"
 OWNED = "apply.owned"
 _JOURNAL, _OUTCOME, _COMMITTED, _PRUNING = "journal", "outcome", "committed", "pruning"
 _NUMBER = ""
-"""Stands among the lines, and is none: the number of the newest note of them on the host."""
+"""A reserved key among the ownership rows. It stores the sequence number of the newest ownership file."""
 
 Stored = TypeVar("Stored")
 
 
 class Ledger:
-    """The records, typed. Every write is durable before it returns.
+    """Typed access to the reconciler's records. Every write is durable before it returns.
 
-    What is ours is also noted in `beside`, a file on the host that outlives them. It follows them: a crash in between leaves it behind, and
-    a note that cannot be written (`unwritten` says why) holds up nothing.
+    Ownership is also mirrored to `mirror`, a file on the host that outlives the database. It is written after the database, so a
+    crash can leave it outdated. A failure to write it blocks nothing and is reported in `mirror_error`.
     """
 
     def __init__(self, records: Records, beside: WrittenRecord | None = None) -> None:
@@ -35,7 +35,7 @@ class Ledger:
         self.unwritten = ""
 
     async def load(self) -> Remembered:
-        """Everything. A record that cannot be read counts as absent: then nothing on the host is ours, which is the safe side."""
+        """Load all records. An unreadable record counts as absent, so nothing on the host is managed, which is the safe default."""
         apply = await self._records.load(KIND)
         rows, _ = _rows(await self._records.load(OWNED))
         return Remembered(
@@ -44,28 +44,28 @@ class Ledger:
             _decode(apply.get(_COMMITTED), CommittedFiles) or CommittedFiles(),
             _decode(apply.get(_PRUNING), tuple[str, ...]) or (),
             rows,
-            written=found.files if self._beside and (found := self._beside.read()) else {},
+            written=mirrored.files if self._beside and (mirrored := self._beside.read()) else {},
         )
 
     async def take_back(self, allowed: Collection[str], now: float) -> None:
-        """Go by the note on the host if it is newer than these records: they are those of a new node, or were put back.
+        """Restore the rows from the ownership file if it is newer than the database, which is then new or restored from a backup.
 
-        Ours are its lines that are still `allowed`, and no others. Otherwise the note is brought up to date, if it lags.
+        Exactly the file's lines that are still `allowed` become managed. If the file is outdated instead, it is updated.
         """
-        found = self._beside.read() if self._beside else None
+        mirrored = self._beside.read() if self._beside else None
         stored = await self._records.load(OWNED)
-        if found is not None and found.number > (_decode(stored.get(_NUMBER), int) or 0):
-            rows = {wwid: Owned(now, "", confirmed=True, name=name) for wwid, name in found.lines.items() if wwid in allowed}
-            known = {wwid: row for wwid in rows if (row := _decode(stored.get(wwid), Owned)) is not None and row.confirmed}
-            put = {wwid: _encode(known.get(wwid, row)) for wwid, row in rows.items()}
+        if mirrored is not None and mirrored.number > (_decode(stored.get(_NUMBER), int) or 0):
+            rows = {wwid: Owned(now, "", confirmed=True, name=name) for wwid, name in mirrored.lines.items() if wwid in allowed}
+            confirmed = {wwid: row for wwid in rows if (row := _decode(stored.get(wwid), Owned)) is not None and row.confirmed}
+            put = {wwid: _encode(confirmed.get(wwid, row)) for wwid, row in rows.items()}
             gone = stored.keys() - rows.keys() - {_NUMBER}
-            await self._records.change(OWNED, {**put, _NUMBER: _encode(found.number)}, sorted(gone))
-        elif found is not None and found.lines == _rows(stored)[1]:
+            await self._records.change(OWNED, {**put, _NUMBER: _encode(mirrored.number)}, sorted(gone))
+        elif mirrored is not None and mirrored.lines == _rows(stored)[1]:
             return
         await self._note()
 
     async def _note(self, files: Mapping[str, str] | None = None) -> None:
-        """Write down on the host what is ours, if that has changed; `files` are the hashes of files that were just verified."""
+        """Update the ownership file if its content has changed. `files` are the hashes of newly verified files."""
         if self._beside is None:
             return
         stored, before = await self._records.load(OWNED), self._beside.read()
@@ -84,11 +84,11 @@ class Ledger:
             self.unwritten = f"{self._beside.path}: {error.strerror}"
 
     async def open(self, journal: Journal) -> None:
-        """Write or rewrite the open intent."""
+        """Write or rewrite the open journal."""
         await self._records.change(KIND, {_JOURNAL: _encode(journal)})
 
     async def commit(self, outcome: ApplyOutcome, committed: CommittedFiles, pruning: Iterable[str] = ()) -> None:
-        """Close the intent with its outcome, and open the pruning that follows, in one transaction."""
+        """Close the journal with its outcome and record the lines to prune, in one transaction."""
         wwids = tuple(sorted(pruning))
         put = {_OUTCOME: _encode(outcome), _COMMITTED: _encode(committed)}
         if wwids:
@@ -97,17 +97,17 @@ class Ledger:
         await self._note(committed.hashes)
 
     async def record(self, outcome: ApplyOutcome, *, pruned: bool = False) -> None:
-        """Remember an outcome; with `pruned`, close the pruning too."""
+        """Store an outcome. If `pruned` is set, also clear the pending prune."""
         await self._records.change(KIND, {_OUTCOME: _encode(outcome)}, [_PRUNING] if pruned else [])
 
     async def own(self, rows: Mapping[str, Owned], forget: Iterable[str] = ()) -> None:
-        """Write and remove rows of ownership."""
+        """Write `rows`, and delete the ownership rows in `forget`."""
         await self._records.change(OWNED, {wwid: _encode(row) for wwid, row in rows.items()}, list(forget))
         await self._note()
 
 
 def _rows(stored: Mapping[str, bytes]) -> tuple[Mapping[str, Owned], Mapping[str, str]]:
-    """The rows of ownership that can be read, and the name in each that is confirmed."""
+    """Return the readable ownership rows, and the map name of each confirmed row."""
     lines = dict(stored)
     lines.pop(_NUMBER, None)
     return _decoded(lines)

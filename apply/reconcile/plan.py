@@ -1,7 +1,8 @@
-"""What has to be done on this host, decided from what is wanted, what is there, and what is known to be ours.
+"""The planner, which decides the changes to this host from the desired state, the current files and the ownership records.
 
-Pure. Two rules stand above the rest: what we did not write is not touched, and as long as this node may be ignorant of something
-(`may_remove` is False) nothing that works is taken away: no line, no file, no LUN's block or name inside a file.
+Two rules take precedence over all others. First, nothing that Pathmesh did not write is modified. Second, while this node's
+knowledge may be incomplete (`may_remove` is False), nothing that works is removed: no line, no file, and no LUN block or alias
+inside a file.
 """
 
 import enum
@@ -25,12 +26,14 @@ from store.errors import PathmeshError, listed
 class Desired:
     """The configuration that this host should have.
 
-    `digest` names it. `may_remove`: this node knows all that its last successful apply knew, and nothing is being joined or resynced.
-    `kept` are WWIDs whose lines must stay although they are not allow-listed any more, and why. `empty`: nothing is configured at all, so
-    everything of ours goes. `needed`: something is expected on this node; if not, an absent package is no fault. `fault` says why it could
-    not be found out which tools to render for: then nothing is written. `rendering` renders the same anew with the names of maps (by WWID)
-    that have to stay on this host; without it none does. `may_harm` is set by `apply --now --force`: the apply does not wait for maps
-    that it would damage.
+    - `digest`: identifies the configuration.
+    - `may_remove`: this node has every edit that its last successful apply had, and no join or resync is in progress.
+    - `retained`: the WWIDs whose lines must stay although they are no longer allow-listed, each with the reason.
+    - `empty`: nothing is configured, so everything that Pathmesh manages is removed.
+    - `needed`: something is expected on this node. Otherwise a missing package is not an error.
+    - `error`: why the multipath-tools version could not be determined. Nothing is written if it is set.
+    - `rendering`: renders the configuration again with the map names (by WWID) that must stay. Without it, no name stays.
+    - `may_harm`: set by `apply --now --force`. The apply then does not wait for maps that it would damage.
     """
 
     digest: str
@@ -46,18 +49,19 @@ class Desired:
 
 
 class Hold(enum.StrEnum):
-    """Why a plan may not run."""
+    """The reason why a plan must not run."""
 
     NOTHING = ""
-    FOREIGN = "foreign"  # a file of our name is not what we wrote
-    IGNORANT = "ignorant"  # it would take something away while this node may lack knowledge
+    FOREIGN = "foreign"  # a file with a managed name was written or modified outside Pathmesh
+    IGNORANT = "ignorant"  # the plan would remove something while this node's knowledge may be incomplete
 
 
 @dataclass(frozen=True)
 class Plan:
-    """The steps, by what they touch; `install` and `remove` in the order in which it is to be done.
+    """The changes to files and allow-list lines. `install` and `remove` are in execution order.
 
-    `prune` are lines of ours that are no longer wanted, before the guards; `kept` those that must stay, and why.
+    `prune` are the managed lines that are no longer wanted, before any check for use. `retained` are those that must stay, each
+    with the reason.
     """
 
     install: Mapping[str, RenderedFile]
@@ -70,35 +74,35 @@ class Plan:
 
     @property
     def touches(self) -> bool:
-        """Whether any file or line is to be written, pruning aside: then multipathd has to read its files again."""
+        """Whether the plan changes any file or line, apart from pruning. multipathd must then reread its files."""
         return bool(self.install or self.remove or self.append)
 
 
-def standing(desired: Desired, files: Mapping[str, bytes], remembered: Remembered) -> Desired:
-    """The same, but a file of ours that would change in its header alone is wanted as it is.
+def standing(desired: Desired, files: Mapping[str, bytes], records: Remembered) -> Desired:
+    """Return the desired state, but keep the current content of managed files in which only the header would change.
 
-    So an edit that means nothing to multipathd writes nothing, and the time of a file tells when its content changed.
+    An edit that does not affect multipathd then writes nothing, and a file's modification time shows when its content changed.
     """
     wanted = {
         name: replace(file, content=files[name])
-        if name in files and is_managed(files[name], remembered.known_hashes(name)) and body(files[name]) == body(file.content)
+        if name in files and is_managed(files[name], records.known_hashes(name)) and body(files[name]) == body(file.content)
         else file
         for name, file in desired.rendered.files.items()
     }
     return replace(desired, rendered=replace(desired.rendered, files=wanted))
 
 
-def make_plan(desired: Desired, files: Mapping[str, bytes], allowed: AllowList, remembered: Remembered) -> Plan:
-    """Compare what is wanted (see `standing`) with what is there."""
+def make_plan(desired: Desired, files: Mapping[str, bytes], allowed: AllowList, records: Remembered) -> Plan:
+    """Compare the desired state (see `ignore_header_changes`) with the host, and return the changes to make."""
     wanted = desired.rendered.files
     install = {name: wanted[name] for name in _in_order(wanted, files) if files.get(name) != wanted[name].content}
     remove = tuple(name for name in reversed(NAMES) if name in files and name not in wanted)
-    unwanted = beyond(remembered.owned, desired.allow_list)
-    foreign = tuple(name for name in (*install, *remove) if name in files and not is_managed(files[name], remembered.known_hashes(name)))
-    newer = any(body(files[name]) != body(install[name].content) for name in remembered.newer & install.keys())
+    unwanted = beyond(records.owned, desired.allow_list)
+    foreign = tuple(name for name in (*install, *remove) if name in files and not is_managed(files[name], records.known_hashes(name)))
+    newer = any(body(files[name]) != body(install[name].content) for name in records.newer & install.keys())
     loses = _takes_away(read_main_file(files.get(MAIN, b"").decode("utf-8", "replace")), desired.rendered.main, desired.allow_list)
-    takes_away = bool({*remove} - {FRIENDLY}) or newer or loses or bool(desired.empty and (remove or unwanted))
-    ignorant = Hold.IGNORANT if takes_away and not desired.may_remove else Hold.NOTHING
+    removes = bool({*remove} - {FRIENDLY}) or newer or loses or bool(desired.empty and (remove or unwanted))
+    removal_hold = Hold.IGNORANT if removes and not desired.may_remove else Hold.NOTHING
     return Plan(
         install,
         remove,
@@ -106,50 +110,55 @@ def make_plan(desired: Desired, files: Mapping[str, bytes], allowed: AllowList, 
         tuple(sorted(unwanted - desired.kept.keys())) if desired.may_remove else (),
         {wwid: desired.kept[wwid] for wwid in sorted(unwanted & desired.kept.keys())} if desired.may_remove else {},
         foreign,
-        Hold.FOREIGN if foreign else ignorant,
+        Hold.FOREIGN if foreign else removal_hold,
     )
 
 
 def _in_order(wanted: Mapping[str, RenderedFile], files: Mapping[str, bytes]) -> list[str]:
-    """The file of friendly names first if it gains some, for the others take them away; last if it loses some, for those give new ones."""
+    """Return the install order.
+
+    The friendly-names file comes first if it gains names, because the other files take those names away. It comes last if it loses
+    names, because the other files assign the new ones.
+    """
     gains = names_kept(wanted).keys() - names_in(files.get(FRIENDLY, b"").decode("utf-8", "replace")).keys()
     return sorted(wanted, key=lambda name: (name == FRIENDLY and not gains, name))
 
 
-def recognised(remembered: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> Remembered:
-    """The records, with the files that they do not know and that are ours all the same.
+def recognised(records: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> Remembered:
+    """Return the records, extended by the managed files on the host that they do not know.
 
-    Their own checksum says so, the note on this host, or a copy that was kept. They were written here, whatever the records say: a node
-    that joined again knows nothing of them, and a database that was put back knows an older state than its host has. So they are not
-    written over before this node knows all that others know.
+    Such a file is recognized by its own checksum, by the ownership file, or by a backup copy. A node that joined again has no
+    record of it, and a restored database has an older state than the host. The file is therefore not overwritten until this node
+    has caught up with its peers.
     """
-    known = {name for name in present if is_managed(present[name].content, remembered.known_hashes(name))}
-    ours = {
+    recorded = {name for name in present if is_managed(present[name].content, records.known_hashes(name))}
+    unrecorded = {
         name: file
         for name, file in present.items()
-        if name not in known and is_ours(file.content) and _was_written(name, file.content, kept, remembered)
+        if name not in recorded and is_ours(file.content) and _was_written(name, file.content, kept, records)
     }
-    if not ours:
-        return remembered
-    found, journal = hashes_of(ours), remembered.journal
-    committed = msgspec.structs.replace(remembered.committed, hashes={**remembered.committed.hashes, **found})
-    if journal is not None:  # else going back would take away what was verified since the journal was opened
-        journal = msgspec.structs.replace(journal, saved={**journal.saved, **found})
-    return replace(remembered, committed=committed, journal=journal, newer=frozenset(found))
+    if not unrecorded:
+        return records
+    hashes, journal = hashes_of(unrecorded), records.journal
+    committed = msgspec.structs.replace(records.committed, hashes={**records.committed.hashes, **hashes})
+    if journal is not None:  # otherwise a rollback would discard files verified since the journal was opened
+        journal = msgspec.structs.replace(journal, saved={**journal.saved, **hashes})
+    return replace(records, committed=committed, journal=journal, newer=frozenset(hashes))
 
 
-def _was_written(name: str, content: bytes, kept: Mapping[str, RenderedFile], remembered: Remembered) -> bool:
+def _was_written(name: str, content: bytes, kept: Mapping[str, RenderedFile], records: Remembered) -> bool:
     copied = name in kept and kept[name].content == content
-    return copied or is_intact(content) or remembered.written.get(name) == sha256(content)
+    return copied or is_intact(content) or records.written.get(name) == sha256(content)
 
 
-def going_back(remembered: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> dict[str, RenderedFile]:
-    """The files that a roll-back puts back, by name; one that is not among them was not there before.
+def going_back(records: Remembered, kept: Mapping[str, RenderedFile], present: Mapping[str, RenderedFile]) -> dict[str, RenderedFile]:
+    """Return the files that a rollback restores, by name. A file that is not listed did not exist before.
 
-    They are the last verified ones, from the kept copies or from what is there; where neither has them, what is there stays.
+    These are the last verified files, taken from the backup copies or from the host. If neither has the verified version, the
+    current file stays.
     """
-    journal = remembered.journal
-    hashes = remembered.committed.hashes if journal is None else journal.saved
+    journal = records.journal
+    hashes = records.committed.hashes if journal is None else journal.saved
     result = {}
     for name in NAMES:
         copies = [files[name] for files in (kept, present) if name in files and sha256(files[name].content) == hashes.get(name)]
@@ -161,9 +170,9 @@ def going_back(remembered: Remembered, kept: Mapping[str, RenderedFile], present
 
 
 def _takes_away(present: MainFile, wanted: MainFile, configured: Collection[str]) -> bool:
-    """Whether the new main file lacks a LUN, the name of a LUN, or a setting that the present one has; another value is no loss.
+    """Return whether the new main file drops a LUN, an alias or a default. A changed value is not a removal.
 
-    Of a LUN that is not `configured` any more, and of which the name stays, each option is one.
+    For a LUN that is no longer `configured` but retains its name, every dropped option counts.
     """
     changed = {*filter(present.luns.__contains__, differing(present.luns, wanted.luns))}
     if present.defaults.keys() - wanted.defaults.keys() or changed.difference(wanted.luns):
@@ -173,10 +182,10 @@ def _takes_away(present: MainFile, wanted: MainFile, configured: Collection[str]
 
 
 def leaving_names(desired: Desired, verified: Mapping[str, RenderedFile], owned: Collection[str]) -> dict[str, str]:
-    """The names that the `verified` main file gives to LUNs which are configured no more, by WWID.
+    """Return the names that the `verified` main file gives to LUNs that are no longer configured, by WWID.
 
-    They may be in use. A LUN without an alias is among them only if its line in the allow-list is ours, which stays as long: then the rest
-    of what makes its map has to stay too. A name that another LUN is to have is not among them.
+    These names may be in use. A LUN without an alias is included only if its allow-list line is managed. That line stays while the
+    map is in use, so the rest of the map's configuration must stay too. A name that another LUN is to get is excluded.
     """
     luns = read_main_file(text_of(verified.get(MAIN))).luns
     leaving = {wwid: luns[wwid].get("alias", wwid) for wwid in beyond(luns, desired.allow_list)}
@@ -192,7 +201,7 @@ def reassigned_names(desired: Desired, verified: MainFile) -> dict[str, str]:
 
 
 def wanted_names(desired: Desired) -> Mapping[str, str]:
-    """WWID to the name that its map should have: its alias, or else the WWID itself."""
+    """Return the wanted map name for each WWID: its alias, or else the WWID itself."""
     return _names(desired.allow_list, _aliases(desired.rendered.main.luns))
 
 
@@ -208,7 +217,7 @@ def _names(wwids: frozenset[str], aliases: Mapping[str, str | None]) -> Mapping[
 def names_to_free(
     names: Mapping[str, str], live: Mapping[str, str], arriving: Collection[str] = (), leaving: Collection[str] = ()
 ) -> frozenset[str]:
-    """The managed LUNs whose present name another LUN is to take: multipathd refuses a name in use, so they get a neutral one first.
+    """Return the managed LUNs whose name another LUN is to take. multipathd refuses a name in use, so they first get a neutral one.
 
     `names` are the wanted and `live` the present ones, both by WWID. `arriving` are LUNs that may get a map in this apply, and `leaving`
     are LUNs that are no longer configured and may lose their names.
@@ -221,5 +230,5 @@ def names_to_free(
 
 
 def sorted_names(names: Iterable[str], limit: int = 5) -> str:
-    """A few of the names for a message, and how many more there are."""
+    """Format the first few names for a message, followed by the number of remaining ones."""
     return listed(sorted(names), limit)

@@ -1,7 +1,7 @@
-"""What is checked before the first write: that no map in use would be renamed, dropped or hidden, and that every name is free.
+"""Checks before the first write: no map in use may be renamed, dropped or hidden, and every wanted name must be free.
 
-What our pins would do to maps of others is averted before (`unconfigured`), but for what no file can say. Our overrides may hide such maps,
-and a LUN that is new in our files may have a map of another name already.
+`apply.reconcile.unmanaged_maps` has already protected unmanaged maps from the pinned defaults, except where no file can express
+that. In addition, the overrides may hide such maps, and a newly configured LUN may already have a map under another name.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ from store.codes.host import ALIAS_CONFLICT, FOREIGN_MAP_AFFECTED
 
 
 async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse, *, accept_renames: bool) -> list[ApplyError]:
-    """Why nothing may be written. `accept_renames` allows what takes a map's name, not what takes its paths, or the host's next boot."""
+    """Return the errors that forbid writing. `accept_renames` permits renaming a map, but not hiding its paths or breaking the boot."""
     errors = []
     if _not_given(attempt.names, live.names):
         errors = await asyncio.to_thread(taken_names, attempt.names, live, paths.mapper, paths.sysfs, attempt.reassigned)
@@ -60,24 +60,24 @@ async def refusals(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse
 async def note_unverified_aliases(attempt: Attempt, live: Live, paths: HostPaths, in_use: InUse) -> None:
     """Add to `attempt.reassigned` the removed LUNs whose alias comes from an interrupted apply.
 
-    The verified file does not contain such an alias, and a second interrupted apply may have replaced the file that did. It is therefore
-    recognized by this: multipathd has loaded it, and no file of the host sets it.
+    The verified file does not contain such an alias, and a second interrupted apply may have replaced the file that did. Such an
+    alias is therefore recognized by two facts: multipathd has loaded it, and no file of the host sets it.
     """
     if attempt.remembered.journal is None:
         return
     local = {wwid for text in paths.files_of_others().values() for wwid, options in read(text).luns().items() if "alias" in options}
-    found = {
+    unverified = {
         holder: await in_use.reason(holder, name)
         for _, name, holder in _not_given(attempt.names, live.names)
         if holder and holder not in {*attempt.names, *attempt.noted, *local} and live.luns.get(holder, {}).get("alias") == name
     }
-    attempt.reassigned = {**found, **attempt.reassigned}
+    attempt.reassigned = {**unverified, **attempt.reassigned}
 
 
 def refused_before(attempt: Attempt) -> ApplyOutcome | None:
-    """The outcome by which the first version refused this very configuration, for names that can be kept: it stands until somebody asks.
+    """Return the outcome with which the first released version refused this same configuration because of map names, if any.
 
-    An upgrade alone changes no host.
+    Those names can now be preserved. The refusal still applies until an admin forces an apply, so that an upgrade alone changes no host.
     """
     old = attempt.remembered.outcome
     if old is None or old.keeps_names or attempt.force or old.desired != attempt.desired.digest:
@@ -90,7 +90,7 @@ def refused_before(attempt: Attempt) -> ApplyOutcome | None:
 
 
 def needed_to_boot(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
-    """An error for each map that is to lose a name by which fstab mounts it: WWID to that name."""
+    """Return an error for each map that would lose the name by which fstab mounts it. `renamed` maps WWIDs to current names."""
     return [
         ApplyError(
             FOREIGN_MAP_AFFECTED,
@@ -106,22 +106,22 @@ def needed_to_boot(renamed: Mapping[str, str], fstab: str) -> list[ApplyError]:
 def hidden_by_overrides(
     live: Live, managed: Collection[str], before: Statement, after: Statement, others: Iterable[Statement]
 ) -> list[ApplyError]:
-    """The maps of others that the new overrides would hide, and those `before` did not.
+    """Return errors for the unmanaged maps that the new overrides would hide and the previous ones did not.
 
-    `others` are all files of others: their exceptions count.
+    `others` are all foreign files, whose blacklist exceptions also apply.
     """
-    maps = {wwid: (_sighting(found, live.seen.get(wwid)),) for wwid, found in live.maps.items() if wwid not in managed}
-    elsewhere = [section for each in others for section in each.children]
+    maps = {wwid: (_sighting(mpath, live.seen.get(wwid)),) for wwid, mpath in live.maps.items() if wwid not in managed}
+    elsewhere = [section for root in others for section in root.children]
     hidden = hidden_maps(after.children, maps, elsewhere)
-    known = hidden_maps(before.children, maps, elsewhere) if hidden else {}
-    return list(map(_hidden, brought_about(hidden, known).values()))
+    hidden_before = hidden_maps(before.children, maps, elsewhere) if hidden else {}
+    return list(map(_hidden, brought_about(hidden, hidden_before).values()))
 
 
-def _sighting(found: Map, seen: Seen | None) -> Sighting:
-    """How this host's multipathd sees a map; udev's words for the transport are not asked for."""
-    paths = [path for _, path in found.paths()]
+def _sighting(mpath: Map, seen: Seen | None) -> Sighting:
+    """Describe a map as this host's multipathd sees it. The transport names are not queried from udev."""
+    paths = [path for _, path in mpath.paths()]
     named = (identity(path, NoFacts()).protocol for path in paths)
-    vendor, product = (seen.vendor, seen.product) if seen else found.device
+    vendor, product = (seen.vendor, seen.product) if seen else mpath.device
     return Sighting(
         "",
         vendor,
@@ -137,18 +137,20 @@ def _hidden(loss: Loss) -> ApplyError:
 
 
 def renamed_luns(names: Mapping[str, str], known: Collection[str], live: Live, noted: Mapping[str, str]) -> dict[str, str]:
-    """The LUNs that our files get only now and whose map gets another name with it: WWID to the present name.
+    """Return the current name of each newly configured LUN whose map would be renamed, by WWID.
 
-    `names` are the wanted names by WWID, `known` the LUNs of our verified files. A name that somebody's own file gives stays, unless we
-    give another one; those that we merely `noted` are nobody's.
+    `names` are the wanted names by WWID, and `verified` the LUNs in the verified files. A name from a foreign file stays unless
+    Pathmesh configures another alias. Names that Pathmesh merely `preserved` do not count as foreign.
     """
-    others = live.named_otherwise(names)
-    given = {wwid for wwid in others if "alias" in live.luns.get(wwid, {}) and wwid not in noted}
-    return {wwid: live.names[wwid] for wwid, name in sorted(others.items()) if wwid not in known and not (name == wwid and wwid in given)}
+    mismatched = live.named_otherwise(names)
+    foreign = {wwid for wwid in mismatched if "alias" in live.luns.get(wwid, {}) and wwid not in noted}
+    return {
+        wwid: live.names[wwid] for wwid, name in sorted(mismatched.items()) if wwid not in known and not (name == wwid and wwid in foreign)
+    }
 
 
 def renamed_in_use(wwid: str, present: str, wanted: str, use: str) -> ApplyError:
-    """The error for one of these whose map is in use."""
+    """Return the error for a map that would be renamed while it is in use."""
     message = f"the map {present!r} of {wwid} would be renamed to {wanted!r} while it is in use: {use}"
     hint = f"{keeping_name(wwid, present)}, or set multipath.accept_renames = true on this node: then it is renamed while it is in use"
     return ApplyError(FOREIGN_MAP_AFFECTED, message, hint, wwid=wwid)
@@ -170,7 +172,7 @@ def _affected(maps: Mapping[str, str], fate: str) -> list[ApplyError]:
 def taken_names(
     names: Mapping[str, str], live: Live, mapper: Path, sysfs: Path, reassigned: Mapping[str, str] = MappingProxyType({})
 ) -> list[ApplyError]:
-    """The wanted names (by WWID) that something else on this host has and will keep. `reassigned` is that of the attempt."""
+    """Return an error for each wanted name that another device on this host has and will keep. See `Attempt` for `reassigned`."""
     errors = []
     for wwid, name, holder in _not_given(names, live.names):
         if holder is not None and holder in reassigned:
@@ -185,13 +187,13 @@ def taken_names(
 
 @once_for_the_same
 def _not_given(names: Mapping[str, str], present: Mapping[str, str]) -> Sequence[tuple[str, str, str | None]]:
-    """Each WWID whose map has not its wanted name, with that name and the WWID of the map that has it."""
+    """Return (WWID, wanted name, WWID of the name's current holder) for each LUN whose map lacks its wanted name."""
     holders = {name: wwid for wwid, name in present.items()}
     return sorted((wwid, name, holders.get(name)) for wwid, name in names.items() if holders.get(name) != wwid)
 
 
 def _other_device(node: Path, wwid: str, sysfs: Path) -> str:
-    """What `/dev/mapper/<name>` is, if it is there and is not this LUN's map."""
+    """Describe `/dev/mapper/<name>` if it exists and is not this LUN's map. Otherwise return an empty string."""
     if not (node.is_symlink() or node.exists()):
         return ""
     device = sysfs / "block" / node.resolve().name / "dm" / "uuid"
@@ -215,9 +217,9 @@ def _still_in_use(wwid: str, name: str, holder: str, use: str) -> ApplyError:
 async def with_names_in_use(
     desired: Desired, verified: Mapping[str, RenderedFile], owned: Collection[str], in_use: InUse
 ) -> tuple[Desired, Mapping[str, tuple[str, str]]]:
-    """What is wanted together with the names that have to stay: each by WWID, with what uses it.
+    """Return the desired state with the map names that must stay, and the name and user of each such map by WWID.
 
-    `verified` are the files that were in effect last, `owned` the LUNs whose lines in the allow-list are ours.
+    `verified` are the files that were last in effect. `owned` are the LUNs whose allow-list lines are managed.
     """
     if desired.rendering is None:
         return desired, {}

@@ -1,21 +1,25 @@
-"""Bringing this host to the wanted configuration, all or nothing, from any point at which the last attempt was cut off.
+"""The reconciler, which brings this host to the desired configuration atomically and recovers from a crash at any step.
 
-    names      those of maps in use stay, though their LUNs are configured no more; before the first write, those of others are noted
-    preflight  nothing of others is renamed, dropped or hidden, every name is free
-    sizes      no map would be damaged by a `reconfigure`; otherwise the apply waits (`apply.reconcile.maps.reconfigure_guard`)
-    room       every file that may be needed waits under a temporary name: a full disk shows before anything is changed
-    intent     the journal says what is about to be written
-    allow      rows of ownership, then the lines, then the rows' confirmation
-    install    each file atomically; a LUN whose name another one takes gets a neutral name first
-    tell       `reconfigure`, then wait until the daemon is idle
-    verify     read the daemon's configuration and maps back
-    commit     close the journal with the outcome and the hashes of the verified files, then keep copies of them
-    prune      take our unwanted lines out of the allow-list, guarded, and read back what multipathd put in again
+An attempt is a transaction with a write-ahead journal:
 
-A failure before the commit puts the verified files back, from copies that were made sure of before the first write; lines that were added
-stay, for they may have maps by then, unless it was a write that failed. An attempt that was killed leaves its journal open, and so does one
-whose roll-back the daemon was not told of: the next one settles whose the lines are, writes what is missing, and tells the daemon again
-unless the journal says that this was done.
+    names        retain the names of maps in use whose LUNs were removed, and record the names of unmanaged maps
+    preflight    check that no unmanaged map is renamed, dropped or hidden, and that every name is free
+    sizes        wait if a `reconfigure` would damage a map (`apply.reconcile.maps.reconfigure_guard`)
+    stage        write every file that may be needed under a temporary name, so that a full disk is detected before any change
+    journal      record what is about to be written
+    allow        write the ownership rows, then the allow-list lines, then confirm the rows
+    install      install each file atomically, first giving a neutral name to a LUN whose name another LUN takes
+    reconfigure  send `reconfigure` and wait until the daemon is idle
+    verify       read the daemon's configuration and maps back
+    commit       close the journal with the outcome and the hashes of the verified files, then back those files up
+    prune        remove unwanted managed lines unless they are in use, and check which ones multipathd wrote back
+
+A failure before the commit restores the verified files from backup copies that were secured before the first write. Added lines
+stay because they may already have maps, unless the failure was a failed write.
+
+The journal stays open if an attempt is killed, or if the daemon could not be reconfigured after a rollback. The next attempt then
+resolves the ownership of the lines and writes whatever is missing. It also sends `reconfigure` again, unless the journal records
+that this was done.
 """
 
 import asyncio
@@ -76,11 +80,13 @@ SIDE_EFFECT_SECONDS = 900.0
 
 
 class Reconciler:
-    """The host side of one node. One `converge` runs at a time.
+    """Reconciles the host of one node. Only one `converge` runs at a time.
 
-    `clock` gives unix seconds, for stamps. `accept_renames` lets our pins rename or drop maps of others. `in_use`, `attached` (WWIDs that
-    the kernel has), `udev`, `facts` (of paths), `sizes` and `direct_use` look at the real host; their defaults fit a simulated one. `node`
-    is the name of this host in hints.
+    `clock` returns unix seconds for timestamps. `accept_renames` allows the pinned defaults to rename or drop unmanaged maps.
+    `node` is the name of this host in hints.
+
+    `in_use`, `attached` (the WWIDs that the kernel has), `udev`, `facts` (about paths), `sizes` and `direct_use` inspect the real
+    host. Their defaults suit a simulated host.
     """
 
     def __init__(
@@ -133,29 +139,30 @@ class Reconciler:
 
     @property
     def live(self) -> Live | None:
-        """What multipathd said when it was read last; None if it was not, since the start."""
+        """The most recent daemon snapshot, or None if none has been read since startup."""
         return self._daemon.last
 
     async def recover(self) -> ApplyOutcome | None:
-        """Settle whose the lines of an interrupted attempt are, without asking the daemon; returns the last recorded outcome.
+        """Resolve the line ownership of an interrupted attempt without querying the daemon. Return the last recorded outcome.
 
-        Its journal stays open: the next `converge` finishes or undoes the rest. Raises PathmeshError if the host's files cannot be read.
+        The journal stays open, so the next `converge` completes or undoes the rest. Raises PathmeshError if the host's files cannot
+        be read.
         """
         async with self._one_at_a_time:
             self._dropins.clear_temporaries()
             return (await self._ownership.settled()).outcome
 
     async def converge(self, desired: Desired, *, force: bool = False) -> ApplyOutcome:
-        """Bring the host to `desired` and say how it went; what people can act on is in the outcome and never raised.
+        """Bring the host to `desired` and return the outcome. Errors that an admin can act on are in the outcome, never raised.
 
-        If all is as it should be, nothing is written and multipathd is told nothing; it is read back even so. `force` retries at once what
-        was left alone because multipathd had put it back.
+        If the host already matches, nothing is written and multipathd is not reconfigured, but its state is still verified. `force`
+        immediately retries the removal of lines that multipathd wrote back.
         """
         async with self._one_at_a_time:
-            remembered, side_effects = Remembered(), []
+            records, side_effects = Remembered(), []
             try:
-                remembered = await self._ownership.settled()
-                attempt = await self._begin(desired, remembered, force=force)
+                records = await self._ownership.settled()
+                attempt = await self._begin(desired, records, force=force)
                 try:
                     outcome = await self._attempt(attempt)
                 except MapsAtRisk as risk:
@@ -164,26 +171,26 @@ class Reconciler:
                 outcome = self._with_maps(attempt, outcome, *await self._maps.attend(attempt))
             except PathmeshError as error:
                 state = ApplyState.PENDING if isinstance(error, ReconfigurePending) else ApplyState.FAILED
-                outcome = outcome_of(desired, remembered, state, [told(error)], now=self._clock())
-            outcome = self._with_side_effects(outcome, side_effects, None if force else remembered.outcome)
-            if outcome != remembered.outcome:
+                outcome = outcome_of(desired, records, state, [told(error)], now=self._clock())
+            outcome = self._with_side_effects(outcome, side_effects, None if force else records.outcome)
+            if outcome != records.outcome:
                 await self._ledger.record(outcome)
             return outcome
 
     @property
     def awaited(self) -> frozenset[str]:
-        """The maps, by WWID, that something is done about as soon as all their paths are usable: see `MapCare`."""
+        """The WWIDs of the maps that need attention as soon as all their paths are usable. See `MapRepairer`."""
         return self._maps.awaited
 
     def _with_maps(self, attempt: Attempt, outcome: ApplyOutcome, notes: list[ApplyError], differing: frozenset[str]) -> ApplyOutcome:
-        """The outcome with what single maps do otherwise than configured: that fails nothing, and is said at their cells."""
+        """Return the outcome with the drift of individual maps. Drift does not fail the apply and is reported in the maps' cells."""
         # A wait for one map, or one missing map, can last long and must not hide what the other maps do.
         of_single_maps = bool(outcome.errors) and all(error.code in (MAP_AT_RISK, WWID_CREATE_FAILED) for error in outcome.errors)
         if outcome.state is not ApplyState.IN_SYNC and not of_single_maps:
             return outcome
         before = attempt.remembered.outcome.notes if attempt.remembered.outcome else ()
-        told = carry_on(limited(notes), before, self._clock(), counted=False)
-        return msgspec.structs.replace(outcome, notes=(*outcome.notes, *told), differing=differing)
+        drift_notes = carry_on(limited(notes), before, self._clock(), counted=False)
+        return msgspec.structs.replace(outcome, notes=(*outcome.notes, *drift_notes), differing=differing)
 
     def _with_side_effects(self, outcome: ApplyOutcome, new: Sequence[ApplyError], previous: ApplyOutcome | None) -> ApplyOutcome:
         """Return the outcome with notes about the side effects of this apply and of recent ones."""
@@ -203,42 +210,45 @@ class Reconciler:
         return finished(attempt, ApplyState.FAILED if attempt.desired.empty else ApplyState.PENDING, causes, self._clock())
 
     async def preview(self, desired: Desired) -> Preview:
-        """What `converge` would do now. Nothing is written, and nobody is told anything. Raises PathmeshError for unreadable host files."""
+        """Return what `converge` would do now, without changing anything. Raises PathmeshError if host files cannot be read."""
         attempt = await self._begin(desired, await self._ledger.load(), force=False)
         with contextlib.suppress(MultipathdError):
             attempt.before = await self._daemon.read()
         await self._steps.guard(attempt)
         refused: list[ApplyError] = []
         if attempt.plan.hold is not Hold.NOTHING:
-            held = self._held(attempt)
-            refused = [*held.errors, *held.notes]
+            blocked = self._held(attempt)
+            refused = [*blocked.errors, *blocked.notes]
         elif attempt.before is not None:
             await note_maps(attempt, attempt.before, self._paths, self._in_use, accept_renames=self._accept_renames)
             refused = await self._preflight(attempt, attempt.before)
             with contextlib.suppress(MultipathdError):
                 refused += await self._map_guard.check(attempt) if attempt.reconfigures else []
         lines = sorted({*attempt.plan.append, *attempt.others})
-        found = preview(lines, attempt.ready, attempt.names, attempt.before, deferred=attempt.waiting, refused=refused)
-        stays = attempt.desired.rendered.files.keys() - attempt.plan.install.keys()
+        result = preview(lines, attempt.ready, attempt.names, attempt.before, deferred=attempt.waiting, refused=refused)
+        unchanged = attempt.desired.rendered.files.keys() - attempt.plan.install.keys()
         blocks, friendly = attempt.desired.rendered.main.luns, attempt.desired.rendered.files.get(FRIENDLY)
-        kept = {wwid: name for wwid, (name, _) in attempt.kept_names.items() if wwid in blocks}
-        return replace(found, kept_names=kept, friendly_names=friendly, standing=frozenset(stays), overrides=attempt.saved.get(OVERRIDES))
+        retained = {wwid: name for wwid, (name, _) in attempt.kept_names.items() if wwid in blocks}
+        return replace(
+            result, kept_names=retained, friendly_names=friendly, standing=frozenset(unchanged), overrides=attempt.saved.get(OVERRIDES)
+        )
 
-    async def _begin(self, desired: Desired, remembered: Remembered, *, force: bool) -> Attempt:
-        kept, present = self._dropins.kept(), self._dropins.present()
-        remembered = recognised(remembered, kept, present)
-        if desired.empty and remembered.inherited and not force:
+    async def _begin(self, desired: Desired, records: Remembered, *, force: bool) -> Attempt:
+        """Read the host's files, adjust the desired state for names that must stay, and plan the attempt."""
+        backups, present = self._dropins.kept(), self._dropins.present()
+        records = recognised(records, backups, present)
+        if desired.empty and records.inherited and not force:
             desired = replace(desired, may_remove=False)
-        saved = going_back(remembered, kept, present)
-        desired, names = await with_names_in_use(desired, saved, remembered.owned, self._in_use)
+        saved = going_back(records, backups, present)
+        desired, names = await with_names_in_use(desired, saved, records.owned, self._in_use)
         if desired.rendered.with_overrides is not None:
             desired = replace(desired, rendered=await asyncio.to_thread(keeping_overrides, desired.rendered, saved.get(OVERRIDES)))
-        noted = noted_names(remembered, saved, present, self._paths)
-        desired, waiting = await with_noted_names(desired, noted, self._paths, self._in_use, accept_renames=self._accept_renames)
+        preserved = noted_names(records, saved, present, self._paths)
+        desired, waiting = await with_noted_names(desired, preserved, self._paths, self._in_use, accept_renames=self._accept_renames)
         files = {name: file.content for name, file in present.items()}
-        desired = standing(desired, files, remembered)
-        plan = make_plan(desired, files, read(self._paths.wwids), remembered)
-        attempt = Attempt(desired, remembered, plan, wanted_names(desired), saved, force, {**names, **waiting}, noted)
+        desired = standing(desired, files, records)
+        plan = make_plan(desired, files, read(self._paths.wwids), records)
+        attempt = Attempt(desired, records, plan, wanted_names(desired), saved, force, {**names, **waiting}, preserved)
         reassigned = reassigned_names(desired, attempt.saved_main)
         attempt.reassigned = {wwid: await self._in_use.reason(wwid, name) for wwid, name in reassigned.items()}
         attempt.notes.extend(ApplyError(RENDER_UNSUPPORTED_OPTION, problem.message, problem.hint) for problem in desired.rendered.skipped)
@@ -275,25 +285,25 @@ class Reconciler:
         return await self._writing.write(attempt)
 
     async def _keep_queueing(self, attempt: Attempt, live: Live) -> list[ApplyError]:
-        """Leave LUNs on which I/O waits the option that has it wait; returns why nothing may be loaded now, if our file cannot do that.
+        """Retain `no_path_retry` for LUNs with queued I/O. Return errors for the maps that the managed file cannot protect.
 
-        On a map that nobody uses nothing waits.
+        An unused map has no queued I/O.
         """
         main, rendered = attempt.main, attempt.desired.rendered
         lose = overrides_lose(text_of(attempt.saved.get(OVERRIDES)), text_of(rendered.files.get(OVERRIDES)))
         values = endangered(attempt.saved_main, rendered.main, live, writes=attempt.reconfigures, overrides_lose=lose)
         attempt.queueing = {wwid: value for wwid, value in values.items() if main is not None and wwid in rendered.main.luns}
         if main is not None and attempt.queueing:
-            kept = keeping(rendered.main, attempt.queueing)
-            files = {**rendered.files, MAIN: replace(main, content=with_body(main.content, kept.text()))}
+            retained = keeping(rendered.main, attempt.queueing)
+            files = {**rendered.files, MAIN: replace(main, content=with_body(main.content, retained.text()))}
             present = {name: file.content for name, file in self._dropins.present().items()}
-            wanted = replace(attempt.desired, rendered=replace(rendered, main=kept, files=files))
+            wanted = replace(attempt.desired, rendered=replace(rendered, main=retained, files=files))
             attempt.desired = standing(wanted, present, attempt.remembered)
             attempt.plan = make_plan(attempt.desired, present, read(self._paths.wwids), attempt.remembered)
         if not attempt.reconfigures:
             return []
-        others = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
-        return refused({wwid: name for wwid, name in others.items() if await self._in_use.reason(wwid, name)})
+        unprotected = {wwid: live.names[wwid] for wwid in values.keys() - attempt.queueing.keys()}
+        return refused({wwid: name for wwid, name in unprotected.items() if await self._in_use.reason(wwid, name)})
 
     def _held(self, attempt: Attempt) -> ApplyOutcome:
         if attempt.plan.hold is Hold.FOREIGN:
@@ -312,17 +322,17 @@ class Reconciler:
         return finished(attempt, ApplyState.PENDING, [], self._clock())
 
     def _is_kept(self, attempt: Attempt) -> bool:
-        """Whether the wanted files are the verified ones; a file that merely happens to have the right bytes is verified first."""
+        """Return whether the wanted files are the verified ones. A file that merely has the right content must be verified first."""
         return attempt.remembered.committed.hashes == hashes_of(attempt.desired.rendered.files) == hashes_of(self._dropins.kept())
 
     async def _without_version(self, attempt: Attempt, fault: PathmeshError) -> ApplyOutcome:
-        """What was rendered may not be what these tools take, so it is neither compared nor written."""
+        """Handle an unknown tools version. The rendered files may not suit the tools, so they are neither compared nor written."""
         if isinstance(fault, NotInstalled):
             return await self._without_tools(attempt, fault)
         raise fault.detached()
 
     async def _without_tools(self, attempt: Attempt, error: NotInstalled) -> ApplyOutcome:
-        """No package. With an empty configuration what is left of ours goes without a daemon; else it is a fault if it matters here."""
+        """Handle a missing package, which is an error only if this node needs it. An empty configuration is torn down without a daemon."""
         if not attempt.desired.empty:
             if attempt.desired.needed:
                 raise error.detached()
@@ -336,13 +346,13 @@ class Reconciler:
 
     async def _preflight(self, attempt: Attempt, live: Live) -> list[ApplyError]:
         await note_unverified_aliases(attempt, live, self._paths, self._in_use)
-        found = await refusals(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
+        errors = await refusals(attempt, live, self._paths, self._in_use, accept_renames=self._accept_renames)
         wanted = attempt.desired.rendered
         before = Keys(attempt.saved_main, attempt.saved_overrides.merged("defaults"))
-        return [*found, *await keys_in_use(before, Keys(wanted.main, wanted.overrides.merged("defaults")), live, self._daemon.ask)]
+        return [*errors, *await keys_in_use(before, Keys(wanted.main, wanted.overrides.merged("defaults")), live, self._daemon.ask)]
 
     def _restart_pid(self, attempt: Attempt, pid: int) -> int:
-        """The daemon's pid if it has to be restarted, which is left to a person: I/O may depend on it."""
+        """Return the daemon's pid if it needs a restart, or else 0. The restart is left to an admin because I/O may depend on it."""
         if attempt.saved_main.listens_to_fabric != attempt.desired.rendered.main.listens_to_fabric:
             return pid
         return pid if pid == attempt.remembered.committed.restart_pid else 0

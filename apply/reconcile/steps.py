@@ -1,7 +1,7 @@
-"""How each step of an attempt is done: what is written, in which order, and what the daemon and udev are told.
+"""The individual steps of a reconcile attempt: file writes, allow-list changes, and commands to multipathd and udev.
 
-When a step is due, and what its end means, is the reconciler's. Every step may be cut off anywhere: the next attempt finds in the journal,
-or on the disk, what is left to do.
+The reconciler decides when each step runs and what its result means. Any step may be interrupted at any point. The next attempt
+finds the remaining work in the journal or on disk.
 """
 
 import asyncio
@@ -37,13 +37,13 @@ class ReconfigureGuard(Protocol):
 
 
 class Steps:
-    """The steps on one host. `attached` gives the WWIDs that the kernel has."""
+    """Executes the steps on one host. `attached` returns the WWIDs that the kernel has."""
 
     def __init__(
         self,
         paths: HostPaths,
         dropins: DropIns,
-        ledger: Ledger,
+        store: Ledger,
         ownership: Ownership,
         daemon: Daemon,
         map_guard: ReconfigureGuard,
@@ -54,7 +54,7 @@ class Steps:
     ) -> None:
         self._paths = paths
         self._dropins = dropins
-        self._ledger = ledger
+        self._ledger = store
         self._ownership = ownership
         self._daemon = daemon
         self._map_guard = map_guard
@@ -62,13 +62,13 @@ class Steps:
         self._udev = udev
         self._reach = reach
         self._untold: frozenset[str] = frozenset()
-        """The LUNs of whose paths udev could not be told."""
+        """The LUNs for whose paths the udev trigger failed."""
 
-    # -- our files ----------------------------------------------------------------------------------------------------
+    # -- managed files ------------------------------------------------------------------------------------------------
 
     @asynccontextmanager
     async def room(self, attempt: Attempt) -> AsyncIterator[None]:
-        """Meanwhile all files wait on the disk that the attempt installs, or puts back. Raises WriteFailed, with the host as it was."""
+        """Stage every file that the attempt may install or restore. Raises WriteFailed, leaving the host unchanged."""
         files, wanted = [*attempt.plan.install.items()], attempt.desired.rendered.files
         if not attempt.desired.empty:
             files += [(name, file) for name, file in attempt.saved.items() if file != wanted.get(name)]
@@ -81,7 +81,7 @@ class Steps:
             self._dropins.clear_temporaries()
 
     async def open_journal(self, attempt: Attempt) -> None:
-        """Before any of our files is written: keep what a roll-back puts back, and record the intent."""
+        """Back up the files that a rollback would restore, and write the journal. This must precede any write to a managed file."""
         if self._dropins.kept() != attempt.saved:
             await self.keep(attempt.saved)
         attempt.journal = intent(attempt, self._dropins.current(), read(self._paths.wwids))
@@ -89,9 +89,9 @@ class Steps:
         self._reach("apply.reconcile.journal.written")
 
     async def install(self, attempt: Attempt) -> None:
-        """Write the files that differ, and remove those that are not wanted; a LUN whose name another one takes loses it first.
+        """Write the changed files and remove the unwanted ones. A name that moves to another LUN is released first.
 
-        Names of others that our main file would take away are written before any form of that.
+        The names of unmanaged maps are written before any version of the main file that would take them away.
         """
         files, main = dict(attempt.plan.install), attempt.main
         if next(iter(files), "") == FRIENDLY:
@@ -111,15 +111,15 @@ class Steps:
         before = attempt.before.names if attempt.before else {}
         waiting = attempt.to_free
 
-        def still_held(live: Live) -> list[str]:
+        def still_named(live: Live) -> list[str]:
             return sorted(wwid for wwid in waiting if live.names.get(wwid) == before[wwid])
 
-        held = await self._daemon.settled(still_held, lambda held: not held)
-        if held:
-            raise ReconfigureFailed(f"multipathd did not give up the name of {', '.join(held)}")
+        unreleased = await self._daemon.settled(still_named, lambda unreleased: not unreleased)
+        if unreleased:
+            raise ReconfigureFailed(f"multipathd did not give up the name of {', '.join(unreleased)}")
 
     async def keep(self, files: Mapping[str, RenderedFile]) -> None:
-        """Keep copies of verified files, for a roll-back."""
+        """Back up verified files for a rollback."""
         await uninterrupted(self._dropins.keep, files)
 
     async def put_back(self, attempt: Attempt) -> None:
@@ -131,7 +131,7 @@ class Steps:
     # -- the daemon ---------------------------------------------------------------------------------------------------
 
     async def tell(self, attempt: Attempt) -> None:
-        """Have the daemon read the files, unless the journal says that it did; the journal knows as soon as it was told."""
+        """Send `reconfigure` unless the journal shows that it was sent, record that immediately, and wait until the daemon is idle."""
         if not attempt.open.told:
             await self._reconfigure(attempt)
             attempt.journal = msgspec.structs.replace(attempt.open, told=True)
@@ -141,20 +141,20 @@ class Steps:
         self._reach("apply.reconfigured")
 
     async def reload(self, attempt: Attempt) -> None:
-        """Have the daemon read its files, whatever the journal says, and wait until it is idle."""
+        """Send `reconfigure` regardless of the journal, and wait until the daemon is idle."""
         await self._reconfigure(attempt)
         await self._daemon.idle()
         await self._map_guard.after()
 
     async def _reconfigure(self, attempt: Attempt) -> None:
-        """Send `reconfigure`; nothing else may. Raises MapsAtRisk instead if it would damage a map."""
+        """Send `reconfigure`, which no other code may do. Raises MapsAtRisk instead if it would damage a map."""
         await self._map_guard.before(attempt)
         await self._daemon.tell()
 
     async def read_back(self, attempt: Attempt, *, patience: float = 1.0, untouched: Live | None = None) -> Findings:
-        """What the daemon made of the wanted files, once it is right or the time to settle (times `patience`) is over.
+        """Verify the daemon's state, polling until it is correct or the settle time (times `patience`) ends.
 
-        `untouched` is a reading of this attempt since which nothing was written or told: if all is right in it, it is not asked again.
+        `untouched` is a snapshot from this attempt after which nothing was changed. If it has no errors, the daemon is not queried again.
         """
         rendered = attempt.desired.rendered
         wanted = Wanted(
@@ -169,58 +169,58 @@ class Steps:
         )
         if untouched is not None and not (findings := verify(wanted, untouched)).errors:
             return findings
-        return await self._daemon.settled(lambda live: verify(wanted, live), lambda found: not found.errors, patience=patience)
+        return await self._daemon.settled(lambda live: verify(wanted, live), lambda result: not result.errors, patience=patience)
 
     # -- the allow-list -----------------------------------------------------------------------------------------------
 
     async def allow(self, attempt: Attempt) -> None:
-        """Add the lines that are missing."""
+        """Add the missing allow-list lines."""
         attempt.added = await self._ownership.allow(attempt.open, attempt.desired.allow_list, attempt.names, attempt.others)
         await self.trigger(attempt, attempt.added)
 
     async def withdraw(self, attempt: Attempt) -> None:
-        """Take out the lines that `allow` added."""
+        """Remove the lines that `allow` added."""
         added, attempt.added = attempt.added, ()
         await self._ownership.withdraw(added)
         await self.trigger(attempt, added)
 
     async def guard_again(self, attempt: Attempt) -> None:
-        """Repeat `guard` after a `reconfigure`. udev opens each renamed map for a moment, which must not count as a use."""
+        """Repeat `check_prunable` after a `reconfigure`. udev briefly opens each renamed map, which must not count as a use."""
         if attempt.ready:
             await self._udev.settle()
         await self.guard(attempt)
 
     async def guard(self, attempt: Attempt) -> None:
-        """Find out which unwanted lines may go now."""
-        guarded = await self._ownership.guarded(attempt.plan, attempt.remembered.owned, force=attempt.force)
-        attempt.ready, attempt.deferred = guarded.ready, guarded.deferred
+        """Determine which unwanted lines may be removed now."""
+        decision = await self._ownership.guarded(attempt.plan, attempt.remembered.owned, force=attempt.force)
+        attempt.ready, attempt.deferred = decision.ready, decision.deferred
 
     async def forget(self, attempt: Attempt, wwids: Collection[str], others: Collection[str]) -> None:
-        """The daemon has read the allow-list without these lines: drop their rows. `others` is what `Ownership.disable` returned."""
-        attempt.removed, back = await self._ownership.forget(attempt.remembered.owned, wwids, others)
-        attempt.deferred = (*attempt.deferred, *back)
+        """Delete the rows of lines that the daemon no longer has. `others` is the result of `AllowListOwnership.disable`."""
+        attempt.removed, restored = await self._ownership.forget(attempt.remembered.owned, wwids, others)
+        attempt.deferred = (*attempt.deferred, *restored)
         await self.trigger(attempt, attempt.removed)
 
     # -- udev ---------------------------------------------------------------------------------------------------------
 
     async def trigger(self, attempt: Attempt, wwids: Collection[str]) -> None:
-        """Have udev look again at the paths of these LUNs; if it cannot be told it is tried again with the next attempt."""
-        seen = attempt.before.seen if attempt.before else {}
-        why = await self._udev.changed(dev for wwid in wwids if wwid in seen for dev in seen[wwid].hcil)
-        self._untold = self._untold.union(wwids) if why else self._untold.difference(wwids)
-        note = ApplyError(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {why}")
-        if why and note not in attempt.notes:
+        """Trigger a udev change event for the paths of these LUNs. If that fails, the next attempt retries."""
+        luns = attempt.before.seen if attempt.before else {}
+        error = await self._udev.changed(dev for wwid in wwids if wwid in luns for dev in luns[wwid].hcil)
+        self._untold = self._untold.union(wwids) if error else self._untold.difference(wwids)
+        note = ApplyError(UDEV_NOT_TOLD, f"udev could not be told to look again at the paths of LUNs: {error}")
+        if error and note not in attempt.notes:
             attempt.notes.append(note)
 
     async def trigger_again(self, attempt: Attempt, live: Live) -> None:
-        """Tell udev what it could not be told in an earlier attempt. After a restart nobody knows which LUNs that were: then all."""
+        """Retry the udev triggers that failed in an earlier attempt. After a restart those LUNs are unknown, so trigger all."""
         before = attempt.remembered.outcome
         if self._untold or (before is not None and any(note.code == UDEV_NOT_TOLD for note in before.notes)):
             await self.trigger(attempt, self._untold or live.seen)
 
 
 def _kept_names(attempt: Attempt) -> dict[str, str]:
-    """The maps of others, WWID to name, that had the names which our files keep when this attempt began to write."""
+    """Return the unmanaged maps (WWID to name) that had their preserved names when this attempt began to write."""
     before = attempt.before.names if attempt.before and attempt.journal else {}
     names = names_kept(attempt.desired.rendered.files) if before else {}
     return {wwid: name for wwid, name in names.items() if before.get(wwid) == name}

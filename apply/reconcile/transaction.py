@@ -1,6 +1,6 @@
-"""Carrying out an attempt that nothing refuses: from the journal to the commit, or back to the files that were verified last.
+"""The execution of an attempt that passed its checks, from opening the journal to the commit or rollback.
 
-The order is told in `apply.reconcile.reconciler`, how each step is done in `apply.reconcile.steps`.
+`apply.reconcile.reconciler` describes the order of the steps, and `apply.reconcile.steps` implements them.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -30,18 +30,18 @@ from apply.volumes.in_use import InUse
 from store.codes.host import WWID_CREATE_FAILED
 
 UNCHANGED_PATIENCE = 0.2
-"""The share of the time to settle that a host gets whose files nobody touched: most of what is wrong there stays wrong."""
+"""The fraction of the settle time allowed when no file has changed. Most errors on such a host do not clear by waiting."""
 ADD_MAP_PATIENCE = 0.3
 """The share of the time to settle for a map to appear after `add map`. It is short because a rollback may be waiting."""
 
 
 class Writing:
-    """Reading back what is written, and writing what is not, on one host. `clock` gives unix seconds."""
+    """Writes and verifies the configuration of one host. `clock` returns unix seconds."""
 
     def __init__(
         self,
         paths: HostPaths,
-        ledger: Ledger,
+        store: Ledger,
         ownership: Ownership,
         steps: Steps,
         maps: MapCare,
@@ -52,7 +52,7 @@ class Writing:
         reach: Reach,
     ) -> None:
         self._paths = paths
-        self._ledger = ledger
+        self._ledger = store
         self._ownership = ownership
         self._steps = steps
         self._maps = maps
@@ -63,10 +63,10 @@ class Writing:
         self._reach = reach
 
     async def check(self, attempt: Attempt) -> ApplyOutcome:
-        """Everything is written: read back. The daemon is told again only if another file of its configuration changed meanwhile.
+        """Verify a host on which everything is already written. Reconfigure only if a foreign configuration file has changed.
 
-        It may have read that file already: a name that it had given to another map is not free to it at the same time.
-        `reconfigure` also runs again if that is the only way to give a map its configured queueing back.
+        The daemon may have read that file already, but it cannot reuse a name in the same pass in which another map releases it.
+        `reconfigure` also runs again if that is the only way to restore a map's configured queueing.
         """
         await self._ownership.named(attempt.remembered.owned, attempt.names)
         findings = await self._steps.read_back(attempt, patience=UNCHANGED_PATIENCE, untouched=attempt.before)
@@ -92,8 +92,8 @@ class Writing:
     async def _must_restore_queueing(self, attempt: Attempt) -> bool:
         """Return whether a map needs a `reconfigure` to get its queueing back.
 
-        That is a map that our own `reconfigure` rejected, once the sizes agree, unless our file sets its queueing and the map has that
-        value. If an admin asked to apply, it is also any configured map with the wrong queueing.
+        This applies to a map that Pathmesh's own `reconfigure` rejected, once the sizes agree, unless the managed file sets its
+        queueing and the map has that value. In a forced apply, it also applies to any configured map with the wrong queueing.
         """
         if attempt.before is None:
             return False
@@ -104,7 +104,7 @@ class Writing:
         return attempt.force or not await self._map_guard.check(attempt)
 
     async def _waiting_io(self, attempt: Attempt) -> list[ApplyError]:
-        """Return an error for each used map whose queued I/O a `reconfigure` would fail, although our files stay the same."""
+        """Return an error for each used map whose queued I/O a `reconfigure` would fail, although the managed files are unchanged."""
         if attempt.before is None:
             return []
         main, names = attempt.desired.rendered.main, attempt.before.names
@@ -112,7 +112,7 @@ class Writing:
         return refused({wwid: names[wwid] for wwid in at_risk if await self._in_use.reason(wwid, names[wwid])})
 
     async def write(self, attempt: Attempt) -> ApplyOutcome:
-        """Write what differs and have it take effect, or take it back. Raises PathmeshError if it is to be tried again."""
+        """Write and activate the changes, or roll them back. Raises PathmeshError if the attempt must be retried."""
         async with self._steps.room(attempt):
             return await self._write(attempt)
 
@@ -140,7 +140,7 @@ class Writing:
         return await self._commit(attempt, findings)
 
     async def tear_down_without_daemon(self, attempt: Attempt) -> None:
-        """Everything of ours goes from a host without multipath-tools: nobody is told, and nothing is read back."""
+        """Remove all managed files and lines from a host without multipath-tools. Nothing is reconfigured or verified."""
         attempt.changed = True
         await self._steps.open_journal(attempt)
         others = await self._ownership.disable(attempt.ready)
@@ -166,9 +166,9 @@ class Writing:
         return outcome
 
     async def _tear_down(self, attempt: Attempt) -> ApplyOutcome:
-        """Everything of ours goes: lines first, then the files, and one `reconfigure` for both. What fails is tried again, not undone.
+        """Remove all managed lines, then the files, with one `reconfigure` for both. A failure is retried, not rolled back.
 
-        A host that allows LUNs by itself writes lines anew: those are its own.
+        A host that allows LUNs automatically writes the lines again. Those lines are unmanaged.
         """
         others = await self._ownership.disable(attempt.ready)
         others = others.union(attempt.ready) if allows_by_itself(self._paths) else others
@@ -187,10 +187,10 @@ class Writing:
         return outcome
 
     async def _roll_back(self, attempt: Attempt, errors: Collection[ApplyError]) -> ApplyOutcome:
-        """Put the verified files back and tell the daemon; lines that were added stay.
+        """Restore the verified files and reconfigure the daemon. Added lines stay.
 
-        The journal is closed only once the daemon has read them: until then it runs the bad configuration, and has to be told whatever
-        comes next.
+        The journal is closed only after the daemon has read the restored files. Until then it runs the bad configuration, so the
+        next attempt must reconfigure it in any case.
         """
         try:
             await self._steps.put_back(attempt)

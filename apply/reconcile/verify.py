@@ -1,7 +1,7 @@
-"""Reading the host back: multipathd answers `ok` to anything, so only what is in effect counts.
+"""Verification of the host after an apply. multipathd replies `ok` to any configuration, so only its effective state counts.
 
-Pure. Findings have three grades: what is broken is rolled back; what is overridden by somebody's own file, or wrong with a single LUN,
-is an error that no rolling back would cure; what is merely absent here is a note.
+There are three grades of result. Anything that the apply broke causes a rollback. A setting that a foreign file overrides, or a
+problem with a single LUN, is an error that a rollback would not fix. A LUN that is merely absent from this host is a note.
 """
 
 import re
@@ -23,17 +23,17 @@ from store.codes.host import ALIAS_CONFLICT, OVERRIDDEN_LOCALLY, RECONFIGURE_FAI
 from store.document import beyond, differing
 
 ALLOW_LIST = "/etc/multipath/wwids"
-"""Where multipathd looks if nothing tells it otherwise."""
+"""multipathd's default location of the allow-list."""
 _TOLD_BY_KERNEL = re.compile(r"[23](?:[0-9a-f]{16}|[0-9a-f]{32})")
-"""The WWIDs of disks that the kernel itself names: those with an NAA or EUI-64 identifier."""
+"""Matches the WWIDs that the kernel itself reports: those of disks with an NAA or EUI-64 identifier."""
 MAX_ERRORS = 50
-"""Errors of one kind that are listed one by one; a last one counts the rest."""
+"""The number of errors of one kind that are listed individually. A final error counts the rest."""
 _usable = ByKey(is_usable)
 
 
 @dataclass(frozen=True)
 class Findings:
-    """What is not as it should be."""
+    """The differences between the wanted and the effective state, by grade."""
 
     broken: tuple[ApplyError, ...] = ()
     overridden: tuple[ApplyError, ...] = ()
@@ -42,18 +42,22 @@ class Findings:
 
     @property
     def errors(self) -> tuple[ApplyError, ...]:
-        """Everything but the notes."""
+        """All differences except the notes."""
         return (*self.broken, *self.overridden, *self.luns)
 
 
 @dataclass(frozen=True)
 class Wanted:
-    """What has to be in effect.
+    """The state that must be in effect.
 
-    `main` is what our main file says, and `overrides` the free-form one, which goes before it. `names` are the wanted map names of all
-    allow-listed LUNs by WWID; `working` are the maps (WWID to name) that worked before the change and are to stay; `attached` the WWIDs
-    that the kernel has, whether or not multipathd sees them. `allow_list` is the file that we write; `local_files` are the texts of the
-    drop-ins of others that are read after our main file, by path. `others` are maps that are not configured, and the names that they had.
+    - `main`: the settings of the managed main file.
+    - `names`: the wanted map names of all allow-listed LUNs, by WWID.
+    - `overrides`: the free-form overrides, which take precedence over `main`.
+    - `working`: the maps (WWID to name) that worked before the change and must still work.
+    - `attached`: the WWIDs that the kernel has, whether or not multipathd sees them.
+    - `allow_list`: the path of the allow-list that Pathmesh writes.
+    - `local_files`: the texts of the foreign drop-ins that are read after the main file, by path.
+    - `others`: the unconfigured maps and their previous names.
     """
 
     main: MainFile
@@ -67,7 +71,7 @@ class Wanted:
 
 
 def verify(wanted: Wanted, live: Live) -> Findings:
-    """Compare what is wanted with what is in effect."""
+    """Compare the wanted state with the daemon's effective state."""
     return Findings(
         tuple(limited([*_lost_maps(wanted, live), *_lost_names(wanted, live)])),
         tuple(limited([*_overridden(wanted, live), *_overrides_beaten(wanted, live)])),
@@ -77,17 +81,17 @@ def verify(wanted: Wanted, live: Live) -> Findings:
 
 
 def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
-    """Maps that worked, whose paths are still there, and that the new configuration took away or blinded.
+    """Return errors for the maps that worked, whose paths still exist, and that the new configuration removed or made unusable.
 
-    multipathd does not list the paths that a blacklist hides, so the kernel's word counts too. Of a WWID that the kernel does not tell
-    nobody knows whether the paths went or were hidden: it counts as hidden, for going back harms nobody.
+    multipathd does not list blacklisted paths, so the kernel's view counts too. If the kernel does not report a WWID, its paths may
+    be either gone or hidden. They count as hidden, because a rollback is harmless.
     """
     hint = "journalctl -u multipathd and `multipathd show blacklist` say why; an unknown selector, checker or feature does this, or a rule"
     errors = []
     for wwid in sorted(beyond(wanted.working, working_maps(live))):
         name = wanted.working[wwid]
-        there = wwid in live.seen or wwid in wanted.attached or not _TOLD_BY_KERNEL.fullmatch(wwid)
-        loss = _loss(live.maps.get(wwid)) if there else ""
+        attached = wwid in live.seen or wwid in wanted.attached or not _TOLD_BY_KERNEL.fullmatch(wwid)
+        loss = _loss(live.maps.get(wwid)) if attached else ""
         if loss:
             message = f"map {name} ({wwid}) {loss} when the configuration was loaded"
             errors.append(ApplyError(RECONFIGURE_FAILED, message, hint, wwid=wwid))
@@ -95,21 +99,21 @@ def _lost_maps(wanted: Wanted, live: Live) -> list[ApplyError]:
 
 
 def _lost_names(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
-    """Maps of others that have another name than before, though our files keep it: what uses them goes by that."""
+    """Yield errors for unmanaged maps that were renamed although their names are preserved. Their users depend on those names."""
     for wwid, name in sorted(wanted.others.items()):
-        if (found := live.names.get(wwid, name)) != name:
-            message = f"map {name} ({wwid}), which is not configured here, was renamed to {found!r} when the configuration was loaded"
+        if (actual := live.names.get(wwid, name)) != name:
+            message = f"map {name} ({wwid}), which is not configured here, was renamed to {actual!r} when the configuration was loaded"
             yield ApplyError(RECONFIGURE_FAILED, message, "journalctl -u multipathd says why it did not keep the name", wwid=wwid)
 
 
 def working_maps(live: Live) -> Mapping[str, str]:
-    """The maps with at least one usable path: WWID to name."""
+    """Return the maps with at least one usable path, as WWID to name."""
     usable = _usable(live.maps)
     return live.names if all(usable.values()) else {wwid: name for wwid, name in live.names.items() if usable[wwid]}
 
 
 def _loss(new: Map | None) -> str:
-    """What a map that is not usable lost to its configuration. Paths that failed were lost to something else."""
+    """Describe what the new configuration did to an unusable map. Failed paths have another cause, and yield an empty string."""
     if new is None:
         return "lost its device"
     classes = path_classes(new)
@@ -119,17 +123,17 @@ def _loss(new: Map | None) -> str:
 
 
 def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
-    effective, free = live.config.merged("defaults"), wanted.overrides.merged("defaults")
+    effective, free_form = live.config.merged("defaults"), wanted.overrides.merged("defaults")
     errors = [
         _not_effective(wanted, key, value, effective.get(key))
         for key, value in sorted(wanted.main.defaults.items())
-        if key not in free and not same_value(key, value, effective.get(key))
+        if key not in free_form and not same_value(key, value, effective.get(key))
     ]
-    over = live.config.merged("overrides")
+    overrides = live.config.merged("overrides")
     errors += [
-        _not_effective(wanted, key, value, over.get(key))
+        _not_effective(wanted, key, value, overrides.get(key))
         for key, value in sorted(wanted.main.overrides.items())
-        if not same_value(key, value, over.get(key))
+        if not same_value(key, value, overrides.get(key))
     ]
     if wanted.names and effective.get("wwids_file", ALLOW_LIST) not in (ALLOW_LIST, wanted.allow_list):
         errors.append(_not_effective(wanted, "wwids_file", wanted.allow_list, effective["wwids_file"]))
@@ -139,21 +143,21 @@ def _overridden(wanted: Wanted, live: Live) -> list[ApplyError]:
             if any(options.get("user_friendly_names") in ("yes", "1", "on") for options in inside):
                 errors.append(_not_effective(wanted, "user_friendly_names", "no", f"yes in {section.keyword} {{}}"))
     blocks = live.luns
-    unlike = {
+    mismatched = {
         wwid: wanted.main.luns[wwid] for wwid in differing(blocks, wanted.main.luns) if wwid in wanted.main.luns and wwid in live.maps
     }
-    for wwid, values in sorted(unlike.items()):
+    for wwid, values in sorted(mismatched.items()):
         for key, value in sorted(values.items()):
-            found = blocks.get(wwid, {}).get(key)
-            if not same_value(key, value, found):
-                errors.append(_not_effective(wanted, key, value, found, wwid))
+            actual = blocks.get(wwid, {}).get(key)
+            if not same_value(key, value, actual):
+                errors.append(_not_effective(wanted, key, value, actual, wwid))
     return errors
 
 
-def _not_effective(wanted: Wanted, key: str, value: str, found: str | None, wwid: str = "") -> ApplyError:
+def _not_effective(wanted: Wanted, key: str, value: str, effective: str | None, wwid: str = "") -> ApplyError:
     where = [name for name, text in sorted(wanted.local_files.items()) if re.search(rf"^\s*{re.escape(key)}\s", text, re.MULTILINE)]
     of = f" of {wwid}" if wwid else ""
-    actual = "not set" if found is None else f"{found!r}"
+    actual = "not set" if effective is None else f"{effective!r}"
     return ApplyError(
         OVERRIDDEN_LOCALLY,
         f"{key}{of} is {actual} instead of {value!r}" + (f", set by {where[-1]}" if where else ""),
@@ -163,9 +167,10 @@ def _not_effective(wanted: Wanted, key: str, value: str, found: str | None, wwid
 
 
 def _overrides_beaten(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
-    """What the free-form overrides set and a file of somebody else, which is read after them, sets otherwise.
+    """Yield errors for free-form overrides that a later foreign file overrides in turn.
 
-    Only with such a file is it told: multipathd leaves out what its release does not know, and prints only the devices that are there.
+    A difference is reported only if such a file exists, because multipathd omits options that its release does not know and prints
+    only the devices that are present.
     """
     later = {name: read(text) for name, text in sorted(wanted.local_files.items()) if PurePath(name).name > OVERRIDES}
     if not later:
@@ -177,20 +182,22 @@ def _overrides_beaten(wanted: Wanted, live: Live) -> Iterator[ApplyError]:
     others = {name: _devices(root) for name, root in later.items()}
     for device, values in _devices(wanted.overrides).items():
         if device in effective:
-            files = {name: found[device] for name, found in others.items() if device in found}
+            files = {name: devices[device] for name, devices in others.items() if device in devices}
             yield from _beaten(f"of device {' '.join(filter(None, device))}", values, effective[device], files)
 
 
-def _beaten(where: str, ours: Mapping[str, str], found: Mapping[str, str], files: Mapping[str, Mapping[str, str]]) -> Iterator[ApplyError]:
-    for key, value in sorted(ours.items()):
-        by = [name for name, values in files.items() if key in values]
-        if by and key in found and not same_value(key, value, found[key]):
-            message = f"{key} {where} of the overrides is {found[key]!r} instead of {value!r}, set by {by[-1]}"
-            yield ApplyError(OVERRIDDEN_LOCALLY, message, f"remove `{key}` from {by[-1]}")
+def _beaten(
+    where: str, wanted: Mapping[str, str], actual: Mapping[str, str], files: Mapping[str, Mapping[str, str]]
+) -> Iterator[ApplyError]:
+    for key, value in sorted(wanted.items()):
+        sources = [name for name, values in files.items() if key in values]
+        if sources and key in actual and not same_value(key, value, actual[key]):
+            message = f"{key} {where} of the overrides is {actual[key]!r} instead of {value!r}, set by {sources[-1]}"
+            yield ApplyError(OVERRIDDEN_LOCALLY, message, f"remove `{key}` from {sources[-1]}")
 
 
 def _devices(root: Statement) -> dict[tuple[str, str, str], dict[str, str]]:
-    """The keywords of each device by vendor, product and revision; of equal ones the later holds."""
+    """Return the options of each device by vendor, product and revision. For equal devices, the later entry takes precedence."""
     result: dict[tuple[str, str, str], dict[str, str]] = {}
     for section in root.sections("devices"):
         for device in section.sections("device"):
@@ -201,13 +208,13 @@ def _devices(root: Statement) -> dict[tuple[str, str, str], dict[str, str]]:
 
 
 def _spelled(values: Mapping[str, str]) -> dict[str, str]:
-    """The keywords as multipathd prints them: it takes another word for one of them."""
+    """Replace synonyms with the keywords that multipathd prints."""
     return {SYNONYMS.get(key, key): value for key, value in values.items()}
 
 
 def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
-    """Names that multipathd did not give; one that somebody's own file asks for is told by that."""
-    given = live.luns
+    """Return errors for the names that multipathd refused. A name that a foreign file sets is reported as an override instead."""
+    blocks = live.luns
     return [
         ApplyError(
             ALIAS_CONFLICT,
@@ -216,7 +223,7 @@ def _wrong_names(wanted: Wanted, live: Live) -> list[ApplyError]:
             wwid=wwid,
         )
         for wwid, name in sorted(live.named_otherwise(wanted.names).items())
-        if live.names[wwid] != given.get(wwid, {}).get("alias")
+        if live.names[wwid] != blocks.get(wwid, {}).get("alias")
     ]
 
 
@@ -240,7 +247,7 @@ def _not_visible(wanted: Wanted, live: Live) -> list[ApplyError]:
 
 
 def limited(errors: list[ApplyError]) -> list[ApplyError]:
-    """The first of many errors of one kind, and how many more there are."""
+    """Truncate a list of errors of one kind, appending an error that counts the omitted ones."""
     if len(errors) <= MAX_ERRORS:
         return errors
     return [*errors[:MAX_ERRORS], ApplyError(errors[MAX_ERRORS].code, f"and {len(errors) - MAX_ERRORS} more of the kind")]

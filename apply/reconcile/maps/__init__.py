@@ -1,1 +1,1 @@
-"""What loading a configuration does to single maps, and what is made good."""
+"""Guards and repairs for the side effects that `multipathd reconfigure` has on individual maps."""

@@ -1,4 +1,4 @@
-"""Detection of an admin's `multipathd disablequeueing`, which every `reconfigure` undoes. Pure.
+"""Detection of an admin's `multipathd disablequeueing`, which every `reconfigure` undoes.
 
 multipathd does not report that the command is in force. It prints `off` in three cases: `no_path_retry` is `fail`, the retries have run
 out, or an admin has disabled queueing. The command must be repeated only in the last case, because it stays in force when the paths

@@ -1,6 +1,6 @@
-"""What the live maps do, beside what is configured for them: the daemon may have read a value and its map still do something else.
+"""Detection of drift between the live maps and their configuration. multipathd may have read a value without applying it to the map.
 
-Pure. What multipathd changes by itself is no difference: retries that ran out, countdowns, and where failed paths stand.
+Changes that multipathd makes automatically are not drift: exhausted retries, countdowns, and the grouping of failed paths.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -12,31 +12,32 @@ from apply.multipathd.topology import QUEUE, Live, Map
 from apply.syntax.same_value import same_value
 
 _IGNORED = frozenset({QUEUE, "retain_attached_hw_handler"})
-"""Words of the features that other options stand for."""
+"""Feature words that are controlled by other options."""
 _IN_TABLE = frozenset({"path_selector", "features", "path_grouping_policy"})
 _COMPARED = _IN_TABLE | {"no_path_retry"}
 _compared: ByKey[Mapping[str, str], bool] = ByKey(lambda options: not _COMPARED.isdisjoint(options))
 
 
 def differences(main: MainFile, live: Live) -> dict[str, str]:
-    """The maps of our LUNs that do something else than their own block says, by WWID, and what.
+    """Return a description of each managed map that differs from its own configuration block, by WWID.
 
-    A value that the daemon has not taken over from our file is told of by `verify`. A suspended map is just being loaded.
+    Values that the daemon has not read from the managed file are reported by `verify_host` instead. Suspended maps are skipped
+    because they are being reloaded.
     """
-    blocks, left, found = live.luns, _left_queueing(live.maps), {}
+    blocks, stale, drift = live.luns, _left_queueing(live.maps), {}
     compared = _compared(main.luns)
-    for wwid in {*found_in(compared), *filter(main.luns.__contains__, found_in(left))}:
-        wanted, each = main.luns[wwid], live.maps.get(wwid)
-        if each is None or each.dm_st == "suspend" or not each.path_groups:
+    for wwid in {*found_in(compared), *filter(main.luns.__contains__, found_in(stale))}:
+        wanted, mpath = main.luns[wwid], live.maps.get(wwid)
+        if mpath is None or mpath.dm_st == "suspend" or not mpath.path_groups:
             continue
         effective = blocks.get(wwid, {})
-        taken = (
+        loaded = (
             wanted if wanted == effective else {key: value for key, value in wanted.items() if same_value(key, value, effective.get(key))}
         )
-        told = "; ".join(_differences(taken, each))
-        if told:
-            found[wwid] = told
-    return found
+        description = "; ".join(_differences(loaded, mpath))
+        if description:
+            drift[wwid] = description
+    return drift
 
 
 def wrong_queueing(main: MainFile, live: Live, wwids: Iterable[str]) -> list[str]:
@@ -46,69 +47,70 @@ def wrong_queueing(main: MainFile, live: Live, wwids: Iterable[str]) -> list[str
     """
     wrong = []
     for wwid in wwids:
-        wanted, found = main.luns.get(wwid, {}).get("no_path_retry"), live.maps.get(wwid)
-        if wanted is None or found is None or found.queueing == "off" or found.dm_st == "suspend":
+        wanted, mpath = main.luns.get(wwid, {}).get("no_path_retry"), live.maps.get(wwid)
+        if wanted is None or mpath is None or mpath.queueing == "off" or mpath.dm_st == "suspend":
             continue
-        if same_value("no_path_retry", wanted, live.luns.get(wwid, {}).get("no_path_retry")) and _queueing(wanted, found):
+        if same_value("no_path_retry", wanted, live.luns.get(wwid, {}).get("no_path_retry")) and _queueing(wanted, mpath):
             wrong.append(wwid)
     return wrong
 
 
-def left_queueing(found: Map) -> bool:
-    """Whether a map keeps I/O back without a path though nothing chooses that for it: multipathd leaves it so when the option goes."""
-    return found.queueing == "-" and found.queues
+def left_queueing(mpath: Map) -> bool:
+    """Return whether a map still queues although nothing configures that. multipathd leaves it so when the option is removed."""
+    return mpath.queueing == "-" and mpath.queues
 
 
 _left_queueing = ByKey(left_queueing)
 
 
 def waits_for_a_path(name: str) -> str:
-    """What is said of a map that queues although it should not, while no path serves I/O."""
+    """Return the message for a map that queues although it should not, while no path serves I/O."""
     return f"I/O waits for a path; `multipathd disablequeueing map {name}` ends that, and the I/O that waits is lost"
 
 
-def _differences(wanted: Mapping[str, str], found: Map) -> Iterator[str]:
-    queueing = _queueing(wanted.get("no_path_retry"), found)
+def _differences(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+    queueing = _queueing(wanted.get("no_path_retry"), mpath)
     if queueing:
         yield queueing
     if not _IN_TABLE.isdisjoint(wanted):
-        yield from _in_table(wanted, found)
+        yield from _in_table(wanted, mpath)
 
 
-def _in_table(wanted: Mapping[str, str], found: Map) -> Iterator[str]:
-    selectors = {group.selector for group in found.path_groups if group.selector}
+def _in_table(wanted: Mapping[str, str], mpath: Map) -> Iterator[str]:
+    selectors = {group.selector for group in mpath.path_groups if group.selector}
     selector = wanted.get("path_selector")
-    if selector and selectors and {" ".join(selector.split())} != {" ".join(each.split()) for each in selectors}:
+    if selector and selectors and {" ".join(selector.split())} != {" ".join(name.split()) for name in selectors}:
         yield f"path_selector is {', '.join(map(repr, sorted(selectors)))} instead of {selector!r}"
-    live = found.features.split()[1:]
-    lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED and word not in live]
+    features = mpath.features.split()[1:]
+    lacking = [word for word in wanted.get("features", "").split()[1:] if word not in _IGNORED and word not in features]
     if lacking:
         yield f"its features lack {' '.join(lacking)}"
-    policy, groups = wanted.get("path_grouping_policy"), len(found.path_groups)
-    paths = sum(1 for _ in found.paths())
-    if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in found.path_groups):
+    policy, groups = wanted.get("path_grouping_policy"), len(mpath.path_groups)
+    paths = sum(1 for _ in mpath.paths())
+    if policy == "multibus" and groups > 1 and all(group.marginal_st == "normal" for group in mpath.path_groups):
         yield f"its paths are in {groups} groups instead of one (path_grouping_policy multibus)"
     elif policy == "failover" and groups < paths:
         yield f"its {paths} paths are in {groups} groups instead of one each (path_grouping_policy failover)"
 
 
-def _queueing(wanted: str | None, found: Map) -> str:
+def _queueing(wanted: str | None, mpath: Map) -> str:
+    """Describe how a map's queueing differs from the `wanted` value of `no_path_retry`. Return an empty string if it matches."""
     if wanted is None:
-        if not left_queueing(found):
+        if not left_queueing(mpath):
             return ""
-        if not SERVING.isdisjoint(path_classes(found)):
+        if not SERVING.isdisjoint(path_classes(mpath)):
             return "it goes on queueing I/O that finds no path, though no_path_retry is not set"
-        return waits_for_a_path(found.name)
-    limited = found.queueing.endswith((" chk", " sec"))
-    if found.queues and wanted.isdecimal() and not limited and found.queueing != "off":
+        return waits_for_a_path(mpath.name)
+    limited = mpath.queueing.endswith((" chk", " sec"))
+    if mpath.queues and wanted.isdecimal() and not limited and mpath.queueing != "off":
         return f"it queues I/O without a time limit, though no_path_retry is {wanted!r}"
-    if found.queues and wanted == "queue" and limited:
+    if mpath.queues and wanted == "queue" and limited:
         return "it queues I/O only for a limited time, though no_path_retry is 'queue'"
-    if not is_usable(found) and not (found.queues and wanted in ("fail", "0")):
-        return ""  # retries that are counted down or ran out
-    if found.queues is (wanted in ("fail", "0")):
-        return f"it {'queues' if found.queues else 'fails'} I/O that finds no path, though no_path_retry is {wanted!r}"
-    retries = found.queueing.removesuffix(" chk")
+    if not is_usable(mpath) and not (mpath.queues and wanted in ("fail", "0")):
+        return ""  # the retries are counting down or have run out
+    if mpath.queues is (wanted in ("fail", "0")):
+        return f"it {'queues' if mpath.queues else 'fails'} I/O that finds no path, though no_path_retry is {wanted!r}"
+    retries = mpath.queueing.removesuffix(" chk")
     if retries.isdecimal() and wanted.isdecimal() and int(retries) != int(wanted):
         return f"it has {retries} retries instead of {wanted}"
     return ""

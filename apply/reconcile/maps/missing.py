@@ -23,7 +23,7 @@ class MissingMaps:
         self._node = node
 
     async def create(self, configured: Collection[str]) -> tuple[bool, dict[str, ApplyError]]:
-        """Run `add map` for each configured LUN that had paths but no map in the last reading. Raises MultipathdError.
+        """Run `add map` for each configured LUN that had paths but no map in the last snapshot. Raises MultipathdError.
 
         Returns whether any map was requested, and an error for each LUN that was skipped, by WWID. A LUN is skipped while one of its path
         devices is used directly, because writes through the map and through the device would not see each other.

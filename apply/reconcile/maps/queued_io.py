@@ -1,7 +1,7 @@
-"""I/O that waits for a path, and what loading a configuration would do to it. Pure.
+"""Protection of queued I/O against a `reconfigure`.
 
-With no path left, `reconfigure` may make the table of a map anew, and then with the queueing that is configured: where nothing sets
-`no_path_retry` any more, all I/O that waits is lost at that moment. So such a LUN keeps the option until a path serves I/O again.
+`reconfigure` may rebuild the table of a map that has no path left, using the configured queueing. If nothing sets `no_path_retry`
+any more, all queued I/O fails at that moment. Such a LUN therefore keeps the option until a path serves I/O again.
 """
 
 from collections.abc import Mapping
@@ -18,43 +18,44 @@ from store.codes.table import advice
 _OPTION = "no_path_retry"
 
 
-def is_waited_for(found: Map) -> bool:
-    """Whether I/O may be waiting for a path of a map."""
-    return found.queues and not has_path(found, SERVING) and bool(path_classes(found))
+def is_waited_for(mpath: Map) -> bool:
+    """Return whether I/O may be queued on a map until a path returns."""
+    return mpath.queues and not has_path(mpath, SERVING) and bool(path_classes(mpath))
 
 
 _waited_for = ByKey(is_waited_for)
 
 
 def endangered(present: MainFile, wanted: MainFile, live: Live, *, writes: bool, overrides_lose: bool = False) -> dict[str, str]:
-    """The maps whose waiting I/O the `wanted` main file would lose, by WWID, with the `no_path_retry` that goes on as it is.
+    """Return the maps whose queued I/O the `wanted` main file would fail, by WWID, each with the `no_path_retry` that preserves it.
 
-    `present` is our file as it is in effect; `writes` says that the daemon is going to read its files anyway, `overrides_lose` that the
-    overrides set the option no longer. What a map does counts, not what our file says: the array's own value may have gone before that.
+    `present` is the managed file that is in effect. `writes` means that the daemon will be reconfigured anyway. `overrides_lose`
+    means that the overrides no longer set the option. The map's actual behaviour decides rather than the managed file, because the
+    array's own value may have taken precedence.
     """
-    found, waited_for = {}, _waited_for(live.maps)
-    for wwid in found_in(waited_for):
-        each = live.maps[wwid]
+    at_risk, queued = {}, _waited_for(live.maps)
+    for wwid in found_in(queued):
+        mpath = live.maps[wwid]
         before = present.options_of(wwid).get(_OPTION)
-        goes = before is not None or overrides_lose or (writes and each.queueing == "-")
-        if _OPTION not in wanted.options_of(wwid) and goes:
-            found[wwid] = "queue" if before is None or each.queueing in ("on", "-") else before
-    return found
+        is_dropped = before is not None or overrides_lose or (writes and mpath.queueing == "-")
+        if _OPTION not in wanted.options_of(wwid) and is_dropped:
+            at_risk[wwid] = "queue" if before is None or mpath.queueing in ("on", "-") else before
+    return at_risk
 
 
 def overrides_lose(before: str, after: str) -> bool:
-    """Whether the overrides' text set `no_path_retry` anywhere, and does so no longer."""
+    """Return whether the overrides set `no_path_retry` anywhere `before`, and nowhere `after`."""
     return _OPTION in before and _OPTION not in after
 
 
 def keeping(main: MainFile, values: Mapping[str, str]) -> MainFile:
-    """The main file in which these LUNs keep their value; one that has no section there gets none."""
-    kept = {wwid: {**main.luns[wwid], _OPTION: value} for wwid, value in values.items() if wwid in main.luns}
-    return replace(main, luns={**main.luns, **kept})
+    """Return the main file with these `no_path_retry` values retained. A LUN without a section does not get one."""
+    retained = {wwid: {**main.luns[wwid], _OPTION: value} for wwid, value in values.items() if wwid in main.luns}
+    return replace(main, luns={**main.luns, **retained})
 
 
 def refused(names: Mapping[str, str]) -> list[ApplyError]:
-    """The errors for maps (WWID to name) that our file does not name, so that it cannot keep anything for them."""
+    """Return an error for each map (WWID to name) whose option cannot be retained, because the managed file has no section for it."""
     loses = "waits for a path, and would be lost if multipathd read its files now"
     return [
         ApplyError(WAITING_IO, f"I/O on the map {name} {loses}", advice(WAITING_IO, MAP=name), wwid=wwid)

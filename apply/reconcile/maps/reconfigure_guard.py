@@ -109,11 +109,11 @@ class MapGuard:
             await self._repeat_disabling()
 
     async def finish(self, attempt: Attempt) -> list[ApplyError]:
-        """Return notes about the side effects of the attempt. If multipathd cannot be asked, a later attempt reports them."""
+        """Return notes about the side effects of the attempt. If multipathd is unreachable, a later attempt reports them."""
         if self._first is None or not self._completed:
             return []
         try:
-            await self._repeat_disabling()  # multipathd may have been idle only because it had not begun; `resume` checks once more
+            await self._repeat_disabling()  # multipathd may have been idle only because it had not begun. `resume` checks again.
             after = await self.snapshot()
             last = await self._load()
             await self._store(msgspec.structs.replace(last, rejected=tuple(wwid for wwid in last.rejected if wwid in after.maps)))

@@ -1,7 +1,7 @@
-"""SCSI persistent reservations: no apply changes the key of a map that is registered with it.
+"""The check that an apply never changes the SCSI persistent reservation key of a registered map.
 
-multipathd registers the key that its configuration names on each path that comes back. With another one there, the paths of before and
-after would be two hosts to the array: the node is fenced from its own disk, or cannot be fenced.
+multipathd registers the configured key on each path that comes back. After a key change, the array would treat the old and new
+paths as two hosts. The node would then be fenced from its own disk, or could not be fenced.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -25,40 +25,39 @@ _keyed: ByKey[Mapping[str, str], bool] = ByKey(lambda options: _KEY in options)
 
 
 class Keys(NamedTuple):
-    """Where our files name keys: the main one, and what the free-form one sets as `defaults`."""
+    """The sources of reservation keys in the managed files: the main file, and the `defaults` section of the free-form overrides."""
 
     main: MainFile = MainFile()
     defaults: Mapping[str, str] = MappingProxyType({})
 
     def of(self, wwid: str) -> str | None:
-        """The key of a map; None if our files name none."""
+        """Return the key of a map, or None if the managed files set none."""
         return self.main.luns.get(wwid, {}).get(_KEY) or self.defaults.get(_KEY) or self.main.defaults.get(_KEY)
 
 
 async def keys_in_use(before: Keys, after: Keys, live: Live, ask: Ask) -> list[ApplyError]:
-    """An error for each map whose key our files would change, and that is registered, or of which multipathd does not say."""
-    printed, defaults = live.luns, live.config.merged("defaults").get(_KEY)
-    errors, keyed = [], _keyed(printed)
+    """Return an error for each map whose key would change and that is registered, or whose registration status is unavailable."""
+    blocks, defaults = live.luns, live.config.merged("defaults").get(_KEY)
+    errors, keyed = [], _keyed(blocks)
     for wwid in sorted(live.maps if defaults else filter(live.maps.__contains__, found_in(keyed))):
-        found, ours, present = live.maps[wwid], after.of(wwid), printed.get(wwid, {}).get(_KEY, defaults)
-        if before.of(wwid) == ours or not present or same_value(_KEY, ours or "", present):
+        mpath, wanted, present = live.maps[wwid], after.of(wwid), blocks.get(wwid, {}).get(_KEY, defaults)
+        if before.of(wwid) == wanted or not present or same_value(_KEY, wanted or "", present):
             continue
-        if "file" in (ours, present):
-            kept = await _answer(ask, f"getprkey map {found.name}")
-            ours, present = (kept if key == "file" else key for key in (ours, present))
-            if ours and present and same_value(_KEY, ours, present):
+        if "file" in (wanted, present):
+            file_key = await _answer(ask, f"getprkey map {mpath.name}")
+            wanted, present = (file_key if key == "file" else key for key in (wanted, present))
+            if wanted and present and same_value(_KEY, wanted, present):
                 continue
-        if await _answer(ask, f"getprstatus map {found.name}") not in _NOT_REGISTERED:
-            message = (
-                f"the map {found.name!r} is registered with its reservation key, which would become {'none' if ours is None else 'another'}"
-            )
-            errors.append(ApplyError(KEY_REGISTERED, message, advice(KEY_REGISTERED, MAP=found.name), wwid=wwid))
+        if await _answer(ask, f"getprstatus map {mpath.name}") not in _NOT_REGISTERED:
+            becomes = "none" if wanted is None else "another"
+            message = f"the map {mpath.name!r} is registered with its reservation key, which would become {becomes}"
+            errors.append(ApplyError(KEY_REGISTERED, message, advice(KEY_REGISTERED, MAP=mpath.name), wwid=wwid))
     return errors
 
 
-async def _answer(ask: Ask, question: str) -> str:
-    """What the daemon says, in one word; "" if it refuses to say."""
+async def _answer(ask: Ask, command: str) -> str:
+    """Return the daemon's one-word reply, or an empty string if the command fails."""
     try:
-        return (await ask(question)).strip()
+        return (await ask(command)).strip()
     except CommandFailed:
         return ""

@@ -1,4 +1,4 @@
-"""The changes of maps during an apply that the edit did not ask for. Pure.
+"""The changes of maps during an apply that the edit did not ask for.
 
 Path groups are not compared here: `apply.reconcile.maps.tables` repairs them, and reports those that it cannot repair.
 """
@@ -91,5 +91,5 @@ def _path_changes(old: Mapping[str, PathState], new: Mapping[str, PathState]) ->
         yield MAP_CHANGED, f"multipathd no longer treats {sorted_names(reinstated)} as marginal"
     if lost := old.keys() - new.keys():
         yield MAP_CHANGED, f"multipathd no longer uses {sorted_names(lost)}"
-    if found := new.keys() - old.keys():
-        yield MAP_CHANGED, f"multipathd now also uses {sorted_names(found)}"
+    if gained := new.keys() - old.keys():
+        yield MAP_CHANGED, f"multipathd now also uses {sorted_names(gained)}"

@@ -1,4 +1,4 @@
-"""The maps that a `reconfigure` would damage irreversibly because of their sizes. Pure.
+"""The maps that a `reconfigure` would damage irreversibly because of their sizes.
 
 multipathd rejects a map whose paths differ in size: it removes an unused one, and one in use loses its queueing. If all paths are smaller
 than the map, multipathd shrinks the map. A path of size 0 belongs to an unmapped LUN, and multipathd ignores its size.

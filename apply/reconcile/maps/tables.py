@@ -1,8 +1,8 @@
-"""How a `reconfigure` leaves the tables of maps, and what a single map is owed because of that. Pure.
+"""The rules that decide which repair a map's device-mapper table needs after a `reconfigure`.
 
-multipathd builds a map anew from the paths of the moment. One that has failed gets a group of its own then, and stays there when it is
-back; nobody notices, for all paths work. And up to 0.9.4 a map that is renamed keeps its old table. A map whose option `no_path_retry`
-went goes on queueing, in all releases.
+multipathd rebuilds a map from its current paths. A failed path then gets a group of its own, and stays there when it recovers. This
+goes unnoticed because all paths work. Up to 0.9.4, a renamed map also keeps its old table. In all releases, a map continues to
+queue after its `no_path_retry` is removed.
 """
 
 import enum
@@ -17,11 +17,11 @@ from store.limits import limit
 
 MAX_OWED = limit("maps_noted")
 MAX_REFUSALS = 5
-"""How often the daemon is asked in vain for one thing; udev may still be busy with the map."""
+"""How often the daemon may refuse one repair before it is abandoned. Retries are needed because udev may still be using the map."""
 
 
 class Table(msgspec.Struct, frozen=True):
-    """The path groups of a map by the identities of their paths, in no order of meaning, and its hardware handler."""
+    """The path groups of a map, as path identities in no meaningful order, and its hardware handler."""
 
     groups: tuple[tuple[str, ...], ...]
     handler: str
@@ -33,7 +33,7 @@ class Table(msgspec.Struct, frozen=True):
 
 
 def table_of(view: MapView) -> Table:
-    """The table of a map as the daemon tells it."""
+    """Return the table of a map as the daemon reports it."""
     groups: dict[int, list[str]] = {}
     for path in view.paths:
         groups.setdefault(path.group, []).append(path.id)
@@ -41,12 +41,16 @@ def table_of(view: MapView) -> Table:
 
 
 class Owed(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What one map is owed.
+    """The pending repair of one map. The field names are stored.
 
-    `before` is its table before our `reconfigure`, `left` the one that this left it with, None until it was looked at, and `queueing` the
-    daemon's word for its queueing then. `regrouped`: what was loaded groups its paths otherwise by itself. `lags`: it was renamed, and its
-    table is still made for the former configuration. `ends_queueing`: it queues, and nothing chooses that any more. `tried`: it was loaded
-    anew already. `refused`: how often the daemon would not do what is due.
+    - `before`: the table before Pathmesh's `reconfigure`.
+    - `left`: the table after it, or None until that has been read.
+    - `queueing`: the daemon's raw queueing value at that time.
+    - `regrouped`: the new configuration itself groups the paths differently.
+    - `lags`: the map was renamed, and its table still reflects the old configuration.
+    - `ends_queueing`: the map queues although nothing configures that any more.
+    - `tried`: the map has already been reloaded.
+    - `refused`: how often the daemon has refused the repair.
     """
 
     before: Table | None = None
@@ -60,12 +64,12 @@ class Owed(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def given_up(self) -> bool:
-        """Whether nothing more is tried, though the map is not as it should be."""
+        """Whether the repair was abandoned although the map is still wrong."""
         return (self.tried and not self.lags) or self.refused >= MAX_REFUSALS
 
 
 class Act(enum.Enum):
-    """What is to be done about a map now."""
+    """The next step in the repair of a map."""
 
     WAIT = enum.auto()
     FORGET = enum.auto()
@@ -73,24 +77,24 @@ class Act(enum.Enum):
     END_QUEUEING = enum.auto()
 
 
-def before_reconfigure(owed: Mapping[str, Owed], views: Mapping[str, MapView], regrouped: Collection[str]) -> dict[str, Owed]:
-    """What has to be noted before the daemon is told: the tables of the maps with a path that is not usable.
+def before_reconfigure(pending: Mapping[str, Owed], views: Mapping[str, MapView], regrouped: Collection[str]) -> dict[str, Owed]:
+    """Return the records to store before a `reconfigure`: the tables of the maps that have an unusable path.
 
-    What is noted of an earlier `reconfigure` holds on, for the table is the worse one since. `regrouped` are the maps whose paths the new
-    configuration groups by another rule.
+    A table recorded before an earlier `reconfigure` is retained, because the map has had the worse table since then. `regrouped`
+    are the maps for which the new configuration changes the grouping rule.
     """
-    noted: dict[str, Owed] = {}
+    records: dict[str, Owed] = {}
     for wwid, view in views.items():
-        if view.paths and not is_whole(view) and len(owed) + len(noted) < MAX_OWED:
-            known = owed.get(wwid, Owed())
-            same = known.before is not None and known.before.paths == table_of(view).paths and not known.tried
-            noted[wwid] = Owed(known.before if same else table_of(view), regrouped=wwid in regrouped or (same and known.regrouped))
-    return noted
+        if view.paths and not is_whole(view) and len(pending) + len(records) < MAX_OWED:
+            previous = pending.get(wwid, Owed())
+            same = previous.before is not None and previous.before.paths == table_of(view).paths and not previous.tried
+            records[wwid] = Owed(previous.before if same else table_of(view), regrouped=wwid in regrouped or (same and previous.regrouped))
+    return records
 
 
-def after_reconfigure(owed: Owed, before: MapView | None, view: MapView) -> Owed:
-    """The note once the daemon is done. `before` is the map as it was: a path may have failed just after it was noted."""
-    target = owed.before
+def after_reconfigure(repair: Owed, before: MapView | None, view: MapView) -> Owed:
+    """Return the record after the `reconfigure`. `before` is the previous map, since a path may have failed just after recording."""
+    target = repair.before
     if target is None and before is not None and not is_whole(view):
         target = table_of(before)
     if target is None:
@@ -98,56 +102,57 @@ def after_reconfigure(owed: Owed, before: MapView | None, view: MapView) -> Owed
     table = table_of(view)
     if target.paths != table.paths or (target == table and is_whole(view)):
         return Owed()
-    return msgspec.structs.replace(owed, before=target, left=table, queueing=view.map.queueing)
+    return msgspec.structs.replace(repair, before=target, left=table, queueing=view.map.queueing)
 
 
-def act(owed: Owed, view: MapView | None) -> Act:
-    """What to do about one map; None is one that is there no more.
+def act(repair: Owed, view: MapView | None) -> Act:
+    """Decide the next repair step for one map. `view` is None if the map no longer exists.
 
-    Nothing is done to one that is suspended, or that has no path that serves I/O. While there are standby paths alone, I/O waits for the
-    array to fail over: it would be lost if queueing ended then, as it also may when the map is loaded anew.
+    A map that is suspended or has no path that serves I/O is left alone. With only standby paths, I/O is queued until the array
+    fails over. That I/O would be lost if queueing ended, which a reload can also cause.
     """
     if view is None:
         return Act.FORGET
-    if view.map.dm_st == "suspend" or not view.count(*SERVING) or owed.refused >= MAX_REFUSALS:
+    if view.map.dm_st == "suspend" or not view.count(*SERVING) or repair.refused >= MAX_REFUSALS:
         return Act.WAIT
-    if owed.lags:
-        return Act.WAIT if owed.tried and not is_whole(view) else Act.LOAD
-    if owed.ends_queueing and left_queueing(view.map):
+    if repair.lags:
+        return Act.WAIT if repair.tried and not is_whole(view) else Act.LOAD
+    if repair.ends_queueing and left_queueing(view.map):
         return Act.END_QUEUEING
-    return Act.FORGET if owed.before is None else _rebuilt(owed, owed.before, view)
+    return Act.FORGET if repair.before is None else _rebuilt(repair, repair.before, view)
 
 
-def after_load(owed: Owed, view: MapView | None) -> Owed | None:
-    """What is still owed once the map was loaded anew; None if nothing is."""
+def after_load(repair: Owed, view: MapView | None) -> Owed | None:
+    """Return the repair that is still pending after the map was reloaded, or None."""
     if view is None:
         return None
-    if owed.lags:  # with a path that has failed its groups are of this moment again
-        return None if is_whole(view) else msgspec.structs.replace(owed, tried=True)
-    if not is_whole(view):  # a path failed at that very moment, and the groups are of it again
-        return msgspec.structs.replace(owed, left=table_of(view))
-    helped = owed.regrouped or owed.left is None or table_of(view) == owed.before or table_of(view).groups != owed.left.groups
-    return None if helped else msgspec.structs.replace(owed, tried=True)
+    if repair.lags:  # with a failed path, the groups are again only temporary
+        return None if is_whole(view) else msgspec.structs.replace(repair, tried=True)
+    if not is_whole(view):  # a path failed during the reload, so the groups reflect that failure
+        return msgspec.structs.replace(repair, left=table_of(view))
+    helped = repair.regrouped or repair.left is None or table_of(view) == repair.before or table_of(view).groups != repair.left.groups
+    return None if helped else msgspec.structs.replace(repair, tried=True)
 
 
 def is_whole(view: MapView) -> bool:
-    """Whether all paths of a map are usable."""
+    """Return whether all paths of a map are usable."""
     return len(view.usable) == len(view.paths)
 
 
-def _rebuilt(owed: Owed, before: Table, view: MapView) -> Act:
+def _rebuilt(repair: Owed, before: Table, view: MapView) -> Act:
+    """Decide the next step for a map that was rebuilt while some of its paths were unusable."""
     table = table_of(view)
     if table.paths - before.paths:
         return Act.FORGET
     if before.paths - table.paths or not is_whole(view):
         return Act.WAIT
-    if table == before or owed.left is None or table.groups != owed.left.groups:
-        return Act.FORGET  # it is mended, or somebody else changed it since
-    return Act.WAIT if owed.tried or not _keeps_queueing(owed, view) else Act.LOAD
+    if table == before or repair.left is None or table.groups != repair.left.groups:
+        return Act.FORGET  # already repaired, or changed by another program since
+    return Act.WAIT if repair.tried or not _keeps_queueing(repair, view) else Act.LOAD
 
 
-def _keeps_queueing(owed: Owed, view: MapView) -> bool:
-    """Whether loading the map leaves its queueing alone: it brings back what is configured, also where somebody switched it by hand."""
+def _keeps_queueing(repair: Owed, view: MapView) -> bool:
+    """Return whether a reload would leave the queueing unchanged. A reload restores the configured value over a manual one."""
     if view.map.queueing == "off":
-        return owed.queueing in ("off", "-")
+        return repair.queueing in ("off", "-")
     return view.map.queues is (view.map.queueing != "-")
