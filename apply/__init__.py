@@ -1,1 +1,1 @@
-"""What this node does about it: options, validation, rendering, reconcile with multipathd, health collection."""
+"""The host side of Pathmesh: option validation, rendering of multipath.conf, reconciliation with multipathd, health collection."""

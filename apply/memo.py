@@ -1,4 +1,4 @@
-"""What follows from large mappings, worked out only where they are not what they were last time. Pure."""
+"""Memoization helpers that recompute results only for the inputs that changed since the previous call."""
 
 from collections.abc import Callable, Iterator, Mapping
 from functools import wraps
@@ -13,40 +13,49 @@ Arguments = TypeVarTuple("Arguments")
 
 
 class ByKey(Generic[Value, Result]):
-    """Holds the last mapping alone. `work` goes by nothing but the value, which is never changed and never None."""
+    """An incremental map of a function over the values of a large mapping.
 
-    def __init__(self, work: Callable[[Value], Result]) -> None:
-        self._work = work
+    Only the most recent mapping is cached. `compute` must depend on nothing but its argument. Values must never be mutated or be None.
+    """
+
+    def __init__(self, compute: Callable[[Value], Result]) -> None:
+        self._work = compute
         self._last: tuple[Mapping[str, Value], Mapping[str, Result]] = ({}, {})
 
     def __call__(self, values: Mapping[str, Value]) -> Mapping[str, Result]:
-        """The results by key, in no order of meaning; the same object for as long as they are the same. Any thread may ask."""
-        before, results = self._last
-        if changed := differing(before, values):
-            found = {key: self._work(values[key]) for key in changed if key in values}
-            if len(found) < len(changed) or not found.items() <= results.items():
-                results = {**results, **found}
-                for key in changed.difference(found):
+        """Return the results by key, in arbitrary order. Thread-safe.
+
+        The same object is returned for as long as the results are equal.
+        """
+        previous, results = self._last
+        if changed := differing(previous, values):
+            recomputed = {key: self._work(values[key]) for key in changed if key in values}
+            if len(recomputed) < len(changed) or not recomputed.items() <= results.items():
+                results = {**results, **recomputed}
+                for key in changed.difference(recomputed):
                     del results[key]
             self._last = (dict(values), results)
         return results
 
 
 def found_in(results: Mapping[str, object]) -> Iterator[str]:
-    """The keys whose result is true, or not empty. Mostly they are few of thousands, so Python takes no step for each."""
+    """Return the keys whose result is truthy. These are usually a few out of thousands, so `compress` avoids a loop in Python."""
     return compress(results, results.values())
 
 
-def once_for_the_same(work: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
-    """Holds the last call alone, for arguments that cannot be hashed. Neither they nor the result are ever changed. Any thread may ask."""
+def once_for_the_same(function: Callable[[*Arguments], Result]) -> Callable[[*Arguments], Result]:
+    """Cache the most recent call of a function whose arguments are not hashable. Thread-safe.
+
+    Neither the arguments nor the result may be mutated.
+    """
     last: tuple[object, Result] | None = None
 
-    @wraps(work)
-    def remembered(*arguments: *Arguments) -> Result:
+    @wraps(function)
+    def wrapper(*arguments: *Arguments) -> Result:
         nonlocal last
-        known = last
-        result = known[1] if known is not None and known[0] == arguments else work(*arguments)
+        cached = last
+        result = cached[1] if cached is not None and cached[0] == arguments else function(*arguments)
         last = (arguments, result)
         return result
 
-    return remembered
+    return wrapper

@@ -1,1 +1,1 @@
-"""Which options there are, and what values they take."""
+"""The supported options: their tables, their value types, and the parsing of WWIDs, portals and regular expressions."""

@@ -1,4 +1,4 @@
-"""Looking up, checking and describing options; the tables themselves are in `apply.options.tables`."""
+"""Lookup, validation and description of options. The option tables are in `apply.options.tables`."""
 
 import difflib
 from collections.abc import Mapping
@@ -16,28 +16,28 @@ from store.errors import UsageError
 from store.section_config import MAX_VALUE_BYTES
 
 STORAGE_TYPES: tuple[str, ...] = tuple(sorted(scope.value for scope in STORAGES))
-"""The storage types that this version knows."""
+"""The storage types that this version supports."""
 
 
 def canonical_name(name: str) -> str:
-    """The kebab-case form under which an option is kept; people may write `_` for `-`."""
+    """Return the kebab-case name under which an option is stored. Users may write `_` for `-`."""
     return name.replace("_", "-")
 
 
 def storage_scope(kind: str) -> Scope | None:
-    """The scope of a storage type, None if this version does not know the type."""
+    """Return the scope of a storage type, or None if this version does not support the type."""
     return Scope(kind) if kind in STORAGE_TYPES else None
 
 
 @lru_cache(maxsize=256)
 def nearest(name: str, scope: Scope) -> str | None:
-    """The option of `scope` that `name` was probably meant to be."""
-    found = difflib.get_close_matches(canonical_name(name).lower(), TABLES[scope], n=1, cutoff=0.7)
-    return found[0] if found else None
+    """Return the option of `scope` that is most similar to the misspelled `name`, if any."""
+    matches = difflib.get_close_matches(canonical_name(name).lower(), TABLES[scope], n=1, cutoff=0.7)
+    return matches[0] if matches else None
 
 
 def find(scope: Scope, name: str) -> Option:
-    """The option `name` (either spelling); raises UsageError that says why there is none and what to use."""
+    """Return the option `name`, spelled with `-` or `_`. Raise UsageError with a hint if it is unknown or refused in `scope`."""
     canonical = canonical_name(name)
     option = TABLES[scope].get(canonical)
     if option is not None:
@@ -46,13 +46,13 @@ def find(scope: Scope, name: str) -> Option:
     if refusal is not None:
         raise UsageError(f"{canonical} is not set here: {refusal.why}", code=refusal.code, hint=refusal.hint)
     similar = nearest(name, scope)
-    known = f"there are {', '.join(TABLES[scope])}" if len(TABLES[scope]) < 12 else "docs/options.md lists them"
-    hint = f"did you mean {similar}?" if similar else known
+    available = f"there are {', '.join(TABLES[scope])}" if len(TABLES[scope]) < 12 else "docs/options.md lists them"
+    hint = f"did you mean {similar}?" if similar else available
     raise UsageError(f"there is no option {shown(name)} here", code="unknown-option", hint=hint)
 
 
 def check(scope: Scope, name: str, value: str) -> str:
-    """The canonical value of an option; raises UsageError for an option that is not taken and for a bad value."""
+    """Return the canonical form of an option's value. Raise UsageError if the option is unknown or refused, or the value is invalid."""
     option = find(scope, name)
     try:
         return option.type.parse(value)
@@ -62,12 +62,12 @@ def check(scope: Scope, name: str, value: str) -> str:
 
 
 def tool_value(option: Option, value: str) -> str:
-    """What multipath.conf of the newest release takes for a canonical value."""
+    """Convert a canonical value to its multipath.conf spelling in the newest release of multipath-tools."""
     return value + option.suffix
 
 
 def supported(option: Option, value: str, version: Version | None) -> str | None:
-    """The spelling that multipath-tools `version` takes for a tool value; None if it knows no such option or value.
+    """Return how multipath-tools `version` spells a result of `conf_value`, or None if it lacks the option or the value.
 
     Without a version, the newest release is assumed.
     """
@@ -82,9 +82,9 @@ def supported(option: Option, value: str, version: Version | None) -> str | None
 
 @dataclass(frozen=True)
 class Description:
-    """One option for manuals and help texts; `since` is a release or empty, `refused` says why an option is not taken.
+    """The description of one option for manuals and help texts.
 
-    `group` is what it is about, None for one that is refused.
+    `since` is a release of multipath-tools, or empty. For a refused option, `refused` gives the reason and `group` is None.
     """
 
     scope: str
@@ -107,19 +107,19 @@ _HOLDS: Mapping[Scope, Mapping[str, str]] = {
     },
     Scope.WWID: dict.fromkeys(("prio", "path-grouping-policy"), "an array with ALUA says it by itself, and then this has no effect"),
 }
-"""What there is to know of how far an option holds."""
+"""Notes for the options whose value does not apply exactly to the LUNs of their section."""
 
 
 def describe() -> tuple[Description, ...]:
-    """Every option by scope and group, and by name the refused ones of `defaults` and `wwid` sections."""
+    """Describe all options by scope and group, followed by the refused options of `defaults` and `wwid` sections by name."""
     rows = []
     for scope, table in TABLES.items():
         for option in table.values():
             since = ".".join(map(str, option.since)) if option.since > (0, 0, 0) else ""
             notes = [option.note] + [f"{word} since {'.'.join(map(str, v))}" for word, v in option.values_since.items()]
             notes += [_HOLDS[scope][option.name]] if option.name in _HOLDS.get(scope, {}) else []
-            said = (option.type.text, option.default, since, "; ".join(notes))
-            rows.append(Description(scope.value, option.group, option.name, *said, option.rendered, option.required))
+            columns = (option.type.text, option.default, since, "; ".join(notes))
+            rows.append(Description(scope.value, option.group, option.name, *columns, option.rendered, option.required))
         for name, refusal in sorted(_refused(scope).items()):
             why = "; ".join(filter(None, [refusal.why, refusal.hint]))
             rows.append(Description(scope.value, None, name, "", "", "", "", False, False, why))
@@ -137,23 +137,23 @@ def _refused(scope: Scope) -> dict[str, Refusal]:
 
 
 class Control(StrEnum):
-    """How a value is best asked for."""
+    """The kind of input control that suits a value."""
 
     CHOICE = "choice"
     """One of `words`."""
     NUMBER = "number"
-    """A whole number from `low` to `high` in `unit`, or one of `words`."""
+    """An integer from `low` to `high` in `unit`, or one of `words`."""
     LIST = "list"
     """Names separated by commas."""
     LINES = "lines"
-    """Text that may have several lines, of at most `longest` bytes."""
+    """Multi-line text of at most `longest` bytes."""
     TEXT = "text"
-    """Text of one line; `longest` characters, 0 if that alone does not bound it."""
+    """Single-line text of at most `longest` characters. `longest` is 0 if there is no simple length limit."""
 
 
 @dataclass(frozen=True)
 class Form:
-    """How to ask for the values of an option. The types themselves judge what is written: this only helps to write it."""
+    """A description of the input field for an option. It only assists input: the value types do the validation."""
 
     control: Control
     words: tuple[str, ...] = ()
@@ -164,7 +164,7 @@ class Form:
 
 
 def form_of(kind: ValueType) -> Form:
-    """The form of a value type. Every word and every number of it is a value that the type takes."""
+    """Return the input field for a value type. Every word and number that the field offers is valid for the type."""
     match kind:
         case YesNo():
             return Form(Control.CHOICE, ("yes", "no"))

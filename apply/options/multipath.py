@@ -1,7 +1,7 @@
-"""The options of multipath.conf that may be set for all maps, or for a single one, by group.
+"""Tables of the multipath.conf options that can be set for all maps or for a single map.
 
-Options carry the names of multipath.conf(5) with `-` for `_`. Ranges are narrower than multipathd's where its own would make a
-host unusable; `since` is the first multipath-tools release that knows an option.
+Options have the names from multipath.conf(5), with `-` instead of `_`. A range is narrower than multipathd's own if the full range
+would let you make a host unusable. `since` is the first release of multipath-tools that supports an option.
 """
 
 from collections.abc import Mapping
@@ -12,7 +12,7 @@ from apply.options.values import Choice, Features, Integer, Printable, Reservati
 
 
 def table(group: OptionGroup, *options: Option) -> dict[str, Option]:
-    """Options of one group by name."""
+    """Assign the options to `group` and index them by name."""
     return {option.name: replace(option, group=group) for option in options}
 
 
@@ -128,7 +128,7 @@ PER_MAP: Mapping[str, Option] = (
         ),
     )
 )
-"""What multipathd knows for all maps and for a single one."""
+"""Options that multipathd accepts both for all maps and for a single map."""
 
 DEFAULTS_ONLY: Mapping[str, Option] = (
     table(
@@ -246,4 +246,4 @@ DEFAULTS_ONLY: Mapping[str, Option] = (
         Option("verbosity", Integer(0, 4), "2", "how much multipathd logs; more than 2 is for finding faults"),
     )
 )
-"""What multipathd knows for all maps only."""
+"""Options that multipathd accepts only for all maps."""

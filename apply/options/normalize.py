@@ -1,7 +1,7 @@
-"""Options as people write them: one reading of names and values for every command, file and request.
+"""Normalization of the option names and values that users type, shared by all commands, files and requests.
 
-Stored is only what comes out of here. What nodes make of stored options they must all decide alike, so `lookup.check` stays as strict as it
-is, and a word that is understood here is written in its one canonical spelling.
+Only normalized options are stored. All nodes must interpret stored options identically, so `lookup.check_option` stays strict.
+Alternative spellings are accepted here instead, and converted to the canonical spelling.
 """
 
 from collections.abc import Iterator, Mapping
@@ -26,27 +26,32 @@ _KNOWN = frozenset(name for table in TABLES.values() for name in table) | REFUSE
 
 
 def option_name(text: str) -> str:
-    """The name under which an option is kept, in any case, with `_` or `-`, or by an old name; unknown ones keep their letters."""
+    """Return the stored name of an option that is written in any case, with `_` or `-`, or with an old name.
+
+    An unknown name keeps its case.
+    """
     name = canonical_name(text.strip().rstrip(":="))
-    known = OLD_NAMES.get(name.lower(), name.lower())
-    return known if known in _KNOWN else canonical_name(text)
+    current_name = OLD_NAMES.get(name.lower(), name.lower())
+    return current_name if current_name in _KNOWN else canonical_name(text)
 
 
 def option_value(scope: Scope, name: str, text: str) -> str:
-    """The canonical value of an option; raises UsageError as `check` does.
+    """Return the canonical value of an option. Raise UsageError as `check_option` does.
 
-    What is no value to the letter is looked at without a `=` before it, without quotes around it, and in the spelling of the option's own.
+    If the text is not valid as written, it is tried without a leading `=` and surrounding quotes, and then with the case and
+    separators that the option itself uses.
     """
-    kind = find(scope, name).type
-    for candidate in _meant(kind, text):
+    value_type = find(scope, name).type
+    for candidate in _meant(value_type, text):
         try:
-            return kind.parse(candidate)
+            return value_type.parse(candidate)
         except ValueError:
             continue
     return check(scope, name, text)
 
 
 def _meant(kind: ValueType, text: str) -> Iterator[str]:
+    """Yield the possible interpretations of `text`, the most literal first."""
     yield text
     bare = text.strip().removeprefix("= ").strip()
     if len(bare) > 1 and bare[0] == bare[-1] and bare[0] in "\"'":
@@ -63,7 +68,7 @@ def _folded(word: str) -> str:
 
 
 def option_texts(values: Mapping[str, str | int | bool]) -> dict[str, str]:
-    """Values of JSON as text, by the names of their options. Raises UsageError if one is there in two spellings."""
+    """Convert JSON values to text, keyed by normalized option name. Raise UsageError if an option is given in two spellings."""
     texts: dict[str, str] = {}
     for name, value in values.items():
         canonical = option_name(name)

@@ -1,4 +1,4 @@
-"""What an option is: its scope, its group, what it takes, and since when multipath-tools knows it."""
+"""The definition of an option: its scope, group and value type, and the releases of multipath-tools that support it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -10,51 +10,55 @@ Version = tuple[int, int, int]
 
 
 class Scope(StrEnum):
-    """The kind of section that an option stands in."""
+    """The kind of section that contains an option."""
 
     DEFAULTS = "defaults"
     WWID = "wwid"
     MULTIPATH = "multipath"
     """A storage whose volumes are multipath maps."""
     LVM = "lvm"
-    """A storage that is a volume group, on a map if it has a `base`."""
+    """A storage that is a volume group. With a `base`, the volume group is on a map."""
     ISCSI = "iscsi"
-    """An iSCSI target; with `multipath 1` its volumes are multipath maps."""
+    """An iSCSI target. With `multipath 1`, its volumes are multipath maps."""
     FC = "fc"
-    """LUNs that come over Fibre Channel; its volumes are multipath maps."""
+    """Fibre Channel LUNs. The volumes are multipath maps."""
     NVME = "nvme"
-    """Namespaces that come over NVMe and are gathered by multipathd; its volumes are multipath maps."""
+    """NVMe namespaces whose paths multipathd combines. The volumes are multipath maps."""
 
 
 class OptionGroup(StrEnum):
-    """What an option is about: manuals and forms show options in these groups, in this order. The values are titles with `-` for blanks."""
+    """The topic of an option. Manuals and forms show the groups in this order. Each value is a title with `-` for spaces."""
 
     EXPECTATIONS = "names-and-expectations"
-    """What Pathmesh itself goes by."""
+    """Options that Pathmesh itself interprets."""
     FAILOVER = "paths-and-failover"
     """Which paths carry the I/O."""
     QUEUEING = "loss-of-paths-and-queueing"
-    """What becomes of the I/O and of the paths when paths are lost."""
+    """What happens to I/O and to the paths when paths are lost."""
     CHECKING = "checking-and-timing"
     """How paths are tested, and how often."""
     MARGINAL = "marginal-paths"
-    """What becomes of paths that work sometimes."""
+    """How paths that fail intermittently are handled."""
     MAPS = "maps-and-devices"
-    """How maps are made, sized and removed, and which devices may be paths."""
+    """How maps are created, resized and removed, and which devices may be paths."""
     DAEMON = "daemon"
-    """multipathd as a program."""
+    """Settings of the multipathd process."""
     STORAGE = "storage"
-    """What a storage is and who has it."""
+    """The definition of a storage and the nodes that have it."""
 
     @property
     def heading(self) -> str:
-        """What people read above it."""
+        """The title that is shown above the group."""
         return self.value.replace("-", " ").capitalize()
 
 
 @dataclass(frozen=True)
 class Option:
-    """One option of one scope. `default` is what holds without it, "" where that depends or is nothing; `note` says what it is for."""
+    """One option of one scope.
+
+    `default` applies if the option is not set. It is "" if there is no default or the default varies. `note` describes the option's
+    purpose.
+    """
 
     name: str
     type: ValueType
@@ -62,14 +66,14 @@ class Option:
     note: str = ""
     since: Version = (0, 0, 0)
     rendered: bool = True
-    """It goes into multipath.conf; the others mean something to Pathmesh only."""
+    """Whether the option is written to multipath.conf. Other options are interpreted only by Pathmesh."""
     required: bool = False
     suffix: str = ""
-    """What multipath.conf wants behind the value."""
+    """Text that multipath.conf requires after the value."""
     values_since: Mapping[str, Version] = field(default_factory=dict)
-    """Values that older releases do not know."""
+    """The first supporting release of each value that is newer than the option."""
     before: tuple[Version, Mapping[str, str]] | None = None
-    """Releases before this one spell the values otherwise."""
+    """A release, and how the releases before it spell the values."""
     group: OptionGroup = OptionGroup.STORAGE
 
     @property
@@ -80,17 +84,17 @@ class Option:
 
 @dataclass(frozen=True)
 class StorageType:
-    """What the product knows of a type of storage beside its options."""
+    """The properties of a storage type other than its options."""
 
     about: str
-    """For the manual: what it is, and how one is added."""
+    """Text for the manual: what the storage type is and how to add such a storage."""
     offers_maps: bool = False
-    """Its volumes are always multipath maps."""
+    """Whether its volumes are always multipath maps."""
 
 
 @dataclass(frozen=True)
 class Refusal:
-    """Why an option of multipath.conf is not offered here, and what to do instead."""
+    """The reason why Pathmesh does not offer an option of multipath.conf, and what to do instead."""
 
     code: str
     why: str

@@ -1,4 +1,4 @@
-"""iSCSI portals as people write them and as paths name them: one canonical text `address:port` for both."""
+"""Parsing of iSCSI portals into one canonical form, `address:port`, for both user input and the portals of paths."""
 
 import re
 from dataclasses import dataclass
@@ -11,16 +11,16 @@ DEFAULT_PORT = 3260
 DEFAULT_INTERFACE = "default"
 """The interface record of open-iscsi that leaves the choice of the initiator's address to routing."""
 MOST = 32
-"""Portals of one storage: as many as a LUN's paths that are listed one by one."""
+"""The maximum number of portals per storage. It equals the number of a LUN's paths that are listed individually."""
 TARGET_NAME = re.compile(r"(?:iqn\.[0-9]{4}-[0-9]{2}\.[A-Za-z0-9.:_-]{1,210}|eui\.[0-9A-Fa-f]{16}|naa\.(?:[0-9A-Fa-f]{16}){1,2})")
 """An iSCSI name (RFC 3720, section 3.2.6; at most 223 bytes)."""
 SUBSYSTEM_NAME = re.compile(r"nqn\.[!-+.-~-]{1,219}")
-"""An NVMe qualified name (NVMe base specification, section 4.5; at most 223 bytes), as far as a list can hold it."""
+"""An NVMe qualified name (NVMe base specification, section 4.5; at most 223 bytes), limited to the characters that a list allows."""
 
 
 @dataclass(frozen=True)
 class PortalList:
-    """Portals by address, each with its port; canonically sorted, each once."""
+    """A list of portals, each an IP address with a port. The canonical form is sorted and has no duplicates."""
 
     @property
     def text(self) -> str:
@@ -37,18 +37,18 @@ class PortalList:
         return ",".join(sorted(portals))
 
 
-def canonical_portal(word: str) -> str:
-    """`address:port` in canonical form, an IPv6 address in brackets; "" for what is no portal.
+def canonical_portal(text: str) -> str:
+    """Return the canonical `address:port`, with an IPv6 address in brackets, or "" if `text` is not a portal.
 
-    A host name is none: paths name their portal by address, so what a name stands for could not be told from what is there. A scope
-    (`%eth0`) means something on one node only.
+    Host names are rejected: paths identify their portal by address, so a name could not be compared with them. An IPv6 scope
+    (`%eth0`) is rejected because it is meaningful on one node only.
     """
-    host, port = word, str(DEFAULT_PORT)
-    bracketed = re.fullmatch(r"\[([^\]]*)\](?::(.*))?", word)
+    host, port = text, str(DEFAULT_PORT)
+    bracketed = re.fullmatch(r"\[([^\]]*)\](?::(.*))?", text)
     if bracketed is not None:
         host, port = bracketed[1], bracketed[2] if bracketed[2] is not None else port
-    elif word.count(":") == 1:
-        host, _, port = word.partition(":")
+    elif text.count(":") == 1:
+        host, _, port = text.partition(":")
     if "%" in host or not re.fullmatch(r"[0-9]{1,5}", port) or not 0 < int(port) < 65536:
         return ""
     try:
@@ -58,6 +58,6 @@ def canonical_portal(word: str) -> str:
 
 
 def portal(address: str, port: int) -> str:
-    """The canonical text of a portal; ValueError for what is no IP address."""
-    found = ip_address(address)
-    return f"[{found}]:{port}" if found.version == 6 else f"{found}:{port}"
+    """Return the canonical text of a portal. Raise ValueError if `address` is not an IP address."""
+    ip = ip_address(address)
+    return f"[{ip}]:{port}" if ip.version == 6 else f"{ip}:{port}"

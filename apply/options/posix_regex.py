@@ -1,7 +1,7 @@
-"""POSIX extended regular expressions as multipathd uses them, matched in time linear in the text that is looked through.
+"""A linear-time matcher for POSIX extended regular expressions, as multipathd uses them.
 
-The tree of an expression becomes a nondeterministic automaton when somebody first asks what it matches, and that is run on all its
-states at once, so that no expression can be slow (Thompson 1968).
+On the first match, the syntax tree is compiled to a nondeterministic finite automaton (NFA). The matcher tracks all active states
+simultaneously and never backtracks, so no expression can be slow (Thompson 1968).
 """
 
 from functools import lru_cache
@@ -10,18 +10,18 @@ from apply.options.posix_regex_parser import MAX_STATES, WORD, Assert, Byte, Eit
 
 
 class Rule:
-    """One expression; it matches anywhere in a text, as regexec does. An `inverted` one says the opposite."""
+    """One regular expression. Like regexec, it matches anywhere in a text. An `inverted` rule negates the result."""
 
     def __init__(self, text: str, tree: Node, *, inverted: bool = False) -> None:
         self.text = text
         self.size = size(tree)
-        """States of its automaton, which is made when somebody asks what the rule matches."""
+        """The number of states of the automaton, which is not built until the first match."""
         self.inverted = inverted
         self._tree = tree
         self._automaton: _Automaton | None = None
 
     def matches(self, subject: str) -> bool:
-        """Whether the rule is about `subject`."""
+        """Return whether the rule applies to `subject`."""
         if self._automaton is None:
             self._automaton = _Automaton(self._tree)
         return self._automaton.finds(_bytes(subject)) is not self.inverted
@@ -29,9 +29,9 @@ class Rule:
 
 @lru_cache(maxsize=1024)
 def read_rule(text: str, *, invertible: bool = True) -> Rule:
-    """Compile an expression; raises ExpressionError.
+    """Compile a regular expression. Raise ExpressionError if it is invalid.
 
-    With `invertible`, a leading `!` inverts the rule, and a leading `\\!` is a plain `!` (blacklists and their exceptions).
+    With `invertible`, a leading `!` inverts the rule and a leading `\\!` is a literal `!`, as in blacklists and their exceptions.
     """
     inverted = invertible and text.startswith("!")
     pattern = text[1:] if inverted or (invertible and text.startswith("\\!")) else text
@@ -39,7 +39,7 @@ def read_rule(text: str, *, invertible: bool = True) -> Rule:
 
 
 def compile_rule(text: str) -> Rule | None:
-    """`read_rule`, with nothing for a text that is no expression."""
+    """Compile a regular expression, or return None if it is invalid."""
     try:
         return read_rule(text)
     except ExpressionError:
@@ -52,11 +52,11 @@ def _bytes(text: str) -> bytes:
 
 _START, _END = "start", "end"
 _Op = tuple[int, str, tuple[int, ...]]
-"""The mask of the byte that a state takes (0 = it takes none), the place it asserts (or ""), and the states behind it."""
+"""An NFA state: the mask of the bytes that it consumes (0 for none), its assertion (or ""), and its successor states."""
 
 
 class _Automaton:
-    """The states of one expression, and what was found of them so far."""
+    """The NFA of one expression, with a cache of the transitions computed so far."""
 
     def __init__(self, tree: Node) -> None:
         self._ops: list[_Op] = [(0, "", ())]  # state 0 is the match
@@ -64,7 +64,7 @@ class _Automaton:
         self._steps: dict[tuple[frozenset[int], str, str, int], frozenset[int] | None] = {}
 
     def finds(self, subject: bytes) -> bool:
-        """Whether the expression matches anywhere in `subject`."""
+        """Return whether the expression matches anywhere in `subject`."""
         states = frozenset((self._first,))
         before = _START
         for byte in subject:
@@ -81,7 +81,10 @@ class _Automaton:
         return 0 in self._closure(states, before, _END)
 
     def _step(self, states: frozenset[int], before: str, after: str, byte: int) -> frozenset[int] | None:
-        """The states behind `byte`, with the first one, for a match can begin anywhere; None if there was a match before it."""
+        """Return the states after consuming `byte`, or None if a match ended before it.
+
+        The result always includes the start state, because a match can begin anywhere.
+        """
         reached = self._closure(states, before, after)
         if 0 in reached:
             return None
@@ -89,12 +92,12 @@ class _Automaton:
         return frozenset({self._first, *(target for mask, _, targets in ops if mask >> byte & 1 for target in targets)})
 
     def _closure(self, states: frozenset[int], before: str, after: str) -> set[int]:
-        """All states that can be reached at a place without taking a byte."""
+        """Return the epsilon closure: all states that are reachable at this position without consuming a byte."""
         reached = set(states)
         queue = list(states)
         while queue:
-            mask, place, targets = self._ops[queue.pop()]
-            if mask or (place and not _holds(place, before, after)):
+            mask, assertion, targets = self._ops[queue.pop()]
+            if mask or (assertion and not _holds(assertion, before, after)):
                 continue
             for target in targets:
                 if target not in reached:
@@ -103,10 +106,10 @@ class _Automaton:
         return reached
 
     def _add(self, node: Node, behind: int) -> int:
-        """The state where `node` begins, when `behind` is where it ends."""
+        """Add the states for `node`, leading to `successor`, and return the entry state."""
         match node:
             case Byte(mask):
-                # A set that holds nothing leads nowhere.
+                # An empty set matches nothing, so it has no successor.
                 return self._state(mask, "", (behind,) if mask else ())
             case Assert(kind):
                 return self._state(0, kind, (behind,))
@@ -116,15 +119,15 @@ class _Automaton:
                 return behind
             case Either(parts):
                 return self._state(0, "", tuple(self._add(part, behind) for part in parts))
-            case Repeat(part, least, most):
-                if most is None:
+            case Repeat(part, min_count, max_count):
+                if max_count is None:
                     loop = self._state(0, "", ())
                     self._ops[loop] = (0, "", (self._add(part, loop), behind))
                     behind = loop
                 else:
-                    for _ in range(most - least):
+                    for _ in range(max_count - min_count):
                         behind = self._state(0, "", (self._add(part, behind), behind))
-                for _ in range(least):
+                for _ in range(min_count):
                     behind = self._add(part, behind)
                 return behind
 
@@ -138,7 +141,7 @@ def _side(byte: int) -> str:
 
 
 def _holds(place: str, before: str, after: str) -> bool:
-    """Whether a place is between these two sides."""
+    """Return whether an assertion is true between two characters of the given classes."""
     left, right = before == "word", after == "word"
     match place:
         case "^":

@@ -1,7 +1,7 @@
-"""The grammar of POSIX extended regular expressions: a text in, a tree or a reason out.
+"""A recursive-descent parser for POSIX extended regular expressions.
 
-The dialect is regex(7) with the GNU escapes, as glibc's regcomp takes it in the C locale, where one byte is one character.
-Back-references are refused: the automaton that a tree becomes has none.
+The dialect is regex(7) with the GNU escapes, as glibc's regcomp accepts it in the C locale, where one byte is one character.
+Back-references are rejected because a finite automaton cannot match them.
 """
 
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ from store.limits import limit
 MAX_STATES = limit("expression_states")
 _MAX_DEPTH = 50
 _MAX_LEVELS = 120
-"""Repetitions behind one another inside groups add up; what reads a tree goes down one call or two a level."""
+"""The maximum depth of a tree. Stacked repetitions in nested groups add up, and tree walkers use one or two stack frames per level."""
 _DUP_MAX = 32767
 """The highest count in braces (RE_DUP_MAX of glibc)."""
 
@@ -19,7 +19,7 @@ _ALL = (1 << 256) - 1
 
 
 class ExpressionError(ValueError):
-    """A text is no regular expression; the message says why."""
+    """The text is not a valid regular expression. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,28 +31,28 @@ class Byte:
 
 @dataclass(frozen=True, slots=True)
 class Assert:
-    """A place and not a byte: one of `^ $ b B < >`."""
+    """A zero-width assertion: one of `^ $ b B < >`."""
 
     kind: str
 
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """One after the other."""
+    """A sequence of expressions."""
 
     parts: "tuple[Node, ...]"
 
 
 @dataclass(frozen=True, slots=True)
 class Either:
-    """One or the other."""
+    """A choice between expressions."""
 
     parts: "tuple[Node, ...]"
 
 
 @dataclass(frozen=True, slots=True)
 class Repeat:
-    """So many times; `most` None is without end."""
+    """A repeated expression. `max_count` is None if there is no upper bound."""
 
     part: "Node"
     least: int
@@ -63,7 +63,7 @@ Node = Byte | Assert | Series | Either | Repeat
 
 
 def read(pattern: bytes) -> Node:
-    """The tree of an expression; raises ExpressionError."""
+    """Return the syntax tree of an expression. Raise ExpressionError if it is invalid."""
     return _Reader(pattern).read()
 
 
@@ -90,7 +90,7 @@ _GNU_PLACES = {"b": "b", "B": "B", "<": "<", ">": ">", "`": "^", "'": "$"}
 
 
 class _Reader:
-    """One pass over an expression."""
+    """The state of one pass over an expression."""
 
     def __init__(self, pattern: bytes) -> None:
         self._pattern = pattern.decode("latin-1")
@@ -122,7 +122,7 @@ class _Reader:
         return parts[0] if len(parts) == 1 else Series(tuple(parts))
 
     def _piece(self, char: str) -> Node:
-        """One byte, place or group with the repetitions behind it. Nothing can repeat a place."""
+        """Parse one byte, assertion or group, with the repetitions that follow it. An assertion cannot be repeated."""
         if char in "*+?{":
             raise ExpressionError(f"there is nothing before {char!r} that it could repeat")
         node = self._atom(char)
@@ -181,18 +181,18 @@ class _Reader:
         if end < 0 or not _is_count(first, empty=bool(comma)) or not _is_count(last, empty=True):
             raise ExpressionError("'{' must be followed by a count such as {2}, {2,} or {2,5}")
         self._at = end + 1
-        least = int(first or "0")
-        most = least if not comma else int(last) if last else None
-        if max(least, most or 0) > _DUP_MAX:
+        min_count = int(first or "0")
+        max_count = min_count if not comma else int(last) if last else None
+        if max(min_count, max_count or 0) > _DUP_MAX:
             raise ExpressionError(f"it repeats something more than {_DUP_MAX} times")
-        if most is not None and most < least:
+        if max_count is not None and max_count < min_count:
             raise ExpressionError(f"the count {{{first},{last}}} is upside down")
-        return Repeat(node, least, most)
+        return Repeat(node, min_count, max_count)
 
     # -- brackets -----------------------------------------------------------------------------------------------------
 
     def _bracket(self) -> Node:
-        """A set in brackets. A backslash is plain in it, `]` too when it comes first, `-` when it comes first or last."""
+        """Parse a bracket expression. A backslash is literal in it. So are `]` in first position and `-` in first or last position."""
         negated = self._peek() == "^"
         self._at += negated
         mask, first = 0, True
@@ -210,7 +210,10 @@ class _Reader:
         return Byte(_ALL & ~mask if negated else mask)
 
     def _member(self, *, hyphen: bool) -> tuple[int | None, int]:
-        """One member of a set: its code if it can begin a range, and its mask. `hyphen` says that a `-` may stand for itself here."""
+        """Parse one member of a bracket expression. Return its code (None if it cannot begin a range) and its mask.
+
+        `hyphen` allows a literal `-` at this position.
+        """
         char = self._peek()
         if not char:
             raise ExpressionError("a '[' is never closed")
@@ -223,6 +226,7 @@ class _Reader:
         return ord(char), 1 << ord(char)
 
     def _named(self, kind: str) -> tuple[int | None, int]:
+        """Parse `[:class:]`, `[.element.]` or `[=element=]`, and return the same pair as `_member`."""
         end = self._pattern.find(kind + "]", self._at + 2)
         name = self._pattern[self._at + 2 : end]
         if end < 0:
@@ -242,7 +246,7 @@ def _is_count(text: str, *, empty: bool) -> bool:
 
 
 def _levels(tree: Node) -> int:
-    """How deep a tree is. Without recursion: it is to say whether others may recurse."""
+    """Return the depth of a tree. This is iterative because it decides whether recursion over the tree is safe."""
     deepest, level = 0, [tree]
     while level:
         deepest += 1
@@ -258,11 +262,11 @@ def _levels(tree: Node) -> int:
 
 
 def size(node: Node) -> int:
-    """How many states a tree makes."""
+    """Return the number of automaton states for a tree."""
     match node:
         case Byte() | Assert():
             return 1
         case Series(parts) | Either(parts):
             return len(parts) + sum(map(size, parts))
-        case Repeat(part, least, most):
-            return 1 + (size(part) + 1) * max(least + 1 if most is None else most, 1)
+        case Repeat(part, min_count, max_count):
+            return 1 + (size(part) + 1) * max(min_count + 1 if max_count is None else max_count, 1)

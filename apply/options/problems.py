@@ -1,4 +1,4 @@
-"""Findings about a document: what is wrong, where, how bad, and what to do."""
+"""Validation problems in a configuration document, and helpers for their messages."""
 
 from dataclasses import dataclass
 
@@ -7,11 +7,12 @@ from store.codes.entry import Severity
 
 @dataclass(frozen=True)
 class Problem:
-    """One finding: an edit that makes an error is refused; where it is found anyway (edits that met), the option is left out.
+    """One validation result.
 
-    `key` is the section it is about, `option` the option there; `code` is stable.
+    An edit that introduces an error is rejected. If concurrent edits produce an error anyway, the option is ignored.
 
-    In a text it is at a `line` and `column`, from 1, and `message` begins with them; elsewhere both are 0.
+    `key` identifies the section and `option` the option in it. `code` is stable. For a problem in a text, `line` and `column` are
+    1-based and `message` begins with them. Otherwise both are 0.
     """
 
     code: str
@@ -25,10 +26,10 @@ class Problem:
 
 
 def cannot_be(value: str, rule: str, cause: object = "") -> str:
-    """What is wrong with a value, to stand behind its option: the value, the cause where the rule does not say it, the rule."""
+    """Describe an invalid value, as text that follows the option's name. Pass `cause` if `rule` alone does not explain the error."""
     return f"cannot be {shown(value)}: {f'{cause}; ' if str(cause) else ''}it must be {rule}"
 
 
 def shown(text: str) -> str:
-    """Somebody's text as a message quotes it: with their letters, on one line, and not at any length."""
+    """Quote user input for a message: on one line, with non-ASCII letters preserved, and truncated if it is long."""
     return repr(text if len(text) <= 60 else text[:57] + "...")

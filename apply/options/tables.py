@@ -1,4 +1,4 @@
-"""The option tables: what may stand in each kind of section, and what may not and why."""
+"""The option tables: the options that each kind of section accepts, and the refused options with their reasons."""
 
 import re
 from collections.abc import Mapping
@@ -11,8 +11,8 @@ from apply.options.wwid import AliasType
 
 
 def _grouped(*tables: Mapping[str, Option]) -> dict[str, Option]:
-    """All options, group by group; within one they stand as the tables have them."""
-    options = [option for each in tables for option in each.values()]
+    """Merge the tables and sort the options by group. Within a group, the order of the tables is preserved."""
+    options = [option for source in tables for option in source.values()]
     return {option.name: option for group in OptionGroup for option in options if option.group is group}
 
 
@@ -139,10 +139,10 @@ STORAGES: Mapping[Scope, StorageType] = {
     ),
     Scope.LVM: StorageType("A storage that is a volume group: `pathmesh storage add lvm ID vgname=VG`."),
 }
-"""The types of storages."""
+"""The supported storage types."""
 
 PINNED: Mapping[str, str] = {"find-multipaths": "strict", "user-friendly-names": "no"}
-"""Always rendered with these values: all nodes must agree on the names of maps, and on which devices become one."""
+"""Options that are always rendered with these values, because all nodes must agree on map names and on which devices get a map."""
 
 _IDENTITY = Refusal("refused-option", "all nodes must derive the WWID of a device in the same way")
 _FILES = Refusal("refused-option", "the files of multipath-tools stay where they are")
@@ -169,7 +169,7 @@ REFUSED: Mapping[str, Refusal] = {
     "wwid": Refusal("refused-option", "it is the name of a LUN's entry", "pathmesh lun add WWID"),
     "checker": Refusal("refused-option", "it is an old name of path-checker, and read as that"),
 }
-"""Options of multipath.conf that no section takes."""
+"""Options of multipath.conf that no section accepts."""
 
 _PER_DEVICE = frozenset(
     {"path-checker", "fast-io-fail-tmo", "dev-loss-tmo", "eh-deadline", "detect-prio", "detect-checker"}
@@ -189,4 +189,4 @@ def _per_lun_refusal(option: Option) -> Refusal:
 REFUSED_PER_LUN: Mapping[str, Refusal] = {
     name: _per_lun_refusal(option) for name, option in TABLES[Scope.DEFAULTS].items() if name not in TABLES[Scope.WWID]
 }
-"""Options of `defaults` that a single LUN cannot have."""
+"""Options of `defaults` that cannot be set for a single LUN."""

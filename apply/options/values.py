@@ -1,7 +1,7 @@
-"""The kinds of values that options take: each accepts what people write and gives the one canonical spelling of it.
+"""Value types of options. Each type validates user input and returns its canonical spelling.
 
-`parse` raises ValueError with a text that ends a sentence "<option> must be …"; `text` says the same for manuals.
-multipathd itself caps or ignores most bad values without a word, and breaks on some; so everything is checked here.
+`parse` raises ValueError for an invalid value. `text` completes the sentence "<option> must be …" in messages and manuals.
+multipathd silently caps or ignores most invalid values and breaks on some, so every value is validated here.
 """
 
 import re
@@ -24,49 +24,49 @@ _NUMBER = re.compile(r"[0-9]{1,12}")
 
 
 class ValueType(Protocol):
-    """What a value may be."""
+    """The set of valid values of an option."""
 
     @property
     def text(self) -> str:
         """The type, range or words, for manuals and messages."""
 
     def parse(self, value: str) -> str:
-        """The canonical spelling of `value`; raises ValueError, with the cause where `text` does not say it."""
+        """Return the canonical spelling of `value`. Raise ValueError if it is invalid, with the cause unless `text` explains it."""
 
 
 @dataclass(frozen=True)
 class YesNo:
-    """A switch of multipathd's; it knows only `yes`, `no`, 1 and 0, people write more."""
+    """A boolean of multipathd. The daemon accepts only `yes`, `no`, 1 and 0, but users may write other spellings."""
 
     @property
     def text(self) -> str:
         return "yes or no"
 
     def parse(self, value: str) -> str:
-        said = truth(value)
-        if said is None:
+        enabled = truth(value)
+        if enabled is None:
             raise ValueError
-        return "yes" if said else "no"
+        return "yes" if enabled else "no"
 
 
 @dataclass(frozen=True)
 class Flag:
-    """A switch of the configuration format: 1 or 0."""
+    """A boolean of Pathmesh's configuration format: 1 or 0."""
 
     @property
     def text(self) -> str:
         return "1 or 0"
 
     def parse(self, value: str) -> str:
-        said = truth(value)
-        if said is None:
+        enabled = truth(value)
+        if enabled is None:
             raise ValueError
-        return "1" if said else "0"
+        return "1" if enabled else "0"
 
 
 @dataclass(frozen=True)
 class Integer:
-    """A decimal number in a range, or one of some words; `aliases` maps what else may be written to what it means."""
+    """A decimal number in a range, or one of `words`. `aliases` maps alternative spellings to canonical ones."""
 
     low: int
     high: int
@@ -91,7 +91,7 @@ class Integer:
 
 @dataclass(frozen=True)
 class Choice:
-    """One of some words."""
+    """One of a fixed set of words."""
 
     words: tuple[str, ...]
     aliases: Mapping[str, str] = field(default_factory=dict)
@@ -109,7 +109,7 @@ class Choice:
 
 @dataclass(frozen=True)
 class Selector:
-    """A path selector of the kernel's. An unknown one makes multipathd remove an unused map."""
+    """A kernel path selector. An unknown selector makes multipathd remove a map that is not in use."""
 
     words: tuple[str, ...] = ("round-robin", "queue-length", "service-time", "historical-service-time")
 
@@ -118,7 +118,7 @@ class Selector:
         return "one of " + ", ".join(self.words)
 
     def parse(self, value: str) -> str:
-        # multipath.conf wants the number of arguments behind the name; the four take none.
+        # multipath.conf requires the number of arguments after the name. These four selectors have none.
         parts = value.split()
         if len(parts) == 2 and parts[1] == "0":
             parts.pop()
@@ -129,7 +129,7 @@ class Selector:
 
 @dataclass(frozen=True)
 class Features:
-    """The kernel's feature string: the number of words, then the words. An unknown word costs an unused map."""
+    """The kernel's feature string: the number of words, then the words. An unknown word causes the loss of a map that is not in use."""
 
     ranges: Mapping[str, tuple[int, int]] = field(default_factory=lambda: {"pg_init_retries": (1, 50), "pg_init_delay_msecs": (0, 60000)})
     modes: tuple[str, ...] = ("bio", "rq", "mq")
@@ -146,13 +146,15 @@ class Features:
             raise ValueError
         if int(count) != len(words):
             raise ValueError(f"it announces {count} words and has {len(words)}")
-        seen: set[str] = set()
+        used_words: set[str] = set()
         rest = iter(words)
         for word in rest:
             argument = None if word in self.flags else next(rest, "")
-            if word in seen or not self._takes(word, argument):
-                raise ValueError(f"{shown(word)} {'stands there twice' if word in seen else 'is not known, or not with what follows it'}")
-            seen.add(word)
+            if word in used_words or not self._takes(word, argument):
+                raise ValueError(
+                    f"{shown(word)} {'stands there twice' if word in used_words else 'is not known, or not with what follows it'}"
+                )
+            used_words.add(word)
         return " ".join([str(len(words)), *words])
 
     def _takes(self, word: str, argument: str | None) -> bool:
@@ -183,7 +185,7 @@ class ReservationKey:
 
 @dataclass(frozen=True)
 class Printable:
-    """Printable ASCII text for multipath.conf, not empty. It may not begin with what multipath.conf takes for a comment."""
+    """Non-empty printable ASCII text for multipath.conf. It must not begin with a comment character."""
 
     longest: int
     forbidden: str = ""
@@ -192,17 +194,17 @@ class Printable:
     @property
     def text(self) -> str:
         without = "".join(f", without {char!r}" for char in self.forbidden)
-        what = "a regular expression" if self.regex else "text"
-        return f"{what} of 1 to {self.longest} printable ASCII characters{without}, not beginning with '#' or '!'"
+        noun = "a regular expression" if self.regex else "text"
+        return f"{noun} of 1 to {self.longest} printable ASCII characters{without}, not beginning with '#' or '!'"
 
     def parse(self, value: str) -> str:
         if len(value) > self.longest:
             raise ValueError(f"it has {len(value)} characters")
         if not value or value != value.strip():
             raise ValueError("it begins or ends with a blank" if value else "it is empty")
-        strange = next((char for char in value if not " " <= char <= "~" or char in self.forbidden), value[0] if value[0] in "#!" else "")
-        if strange:
-            raise ValueError(f"it has {strange!r} in it")
+        bad_char = next((char for char in value if not " " <= char <= "~" or char in self.forbidden), value[0] if value[0] in "#!" else "")
+        if bad_char:
+            raise ValueError(f"it has {bad_char!r} in it")
         if self.regex:
             try:
                 read_rule(value, invertible=False)
@@ -213,7 +215,7 @@ class Printable:
 
 @dataclass(frozen=True)
 class Comment:
-    """Any Unicode text, line ends included."""
+    """Any Unicode text, including line breaks."""
 
     @property
     def text(self) -> str:
@@ -231,7 +233,10 @@ class Comment:
 
 @dataclass(frozen=True)
 class NameList:
-    """A list of names of one shape, separated by commas, semicolons or blanks; canonically sorted, each once."""
+    """A list of names that match a pattern, separated by commas, semicolons or spaces.
+
+    The canonical form is sorted and has no duplicates.
+    """
 
     what: str
     shape: re.Pattern[str]
@@ -252,7 +257,7 @@ class NameList:
 
 @dataclass(frozen=True)
 class Matching:
-    """Text of one shape."""
+    """Text that matches a pattern."""
 
     text: str
     shape: re.Pattern[str]
@@ -264,5 +269,5 @@ class Matching:
 
 
 def split_list(value: str) -> tuple[str, ...]:
-    """The names of a list."""
+    """Split a list value into its names."""
     return tuple(name for name in _SEPARATORS.split(value) if name)

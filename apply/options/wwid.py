@@ -1,6 +1,6 @@
-"""WWIDs and aliases: what they may look like, and which WWID somebody means.
+"""Validation of WWIDs and aliases.
 
-A WWID is the exact string that multipathd shows as a map's `uuid`, case included.
+A WWID is the exact, case-sensitive string that multipathd shows as a map's `uuid`.
 """
 
 import re
@@ -14,7 +14,7 @@ from store.errors import UsageError
 
 RESERVED = frozenset({"global", "defaults"})
 DM_WWID_LIMIT = 122
-"""Device-mapper uuids hold 128 characters, of which `mpath-` and the end take 6: a longer WWID never becomes a map."""
+"""A device-mapper UUID has 128 characters, of which `mpath-` and the terminator use 6. A longer WWID never gets a map."""
 
 _BY_ID_PREFIXES = ("dm-uuid-mpath-", "scsi-", "nvme-", "ata-", "virtio-", "usb-")
 _DEVICE = re.compile(r"sd[a-z]+\d*|dm-\d+|nvme\d+(c\d+)?n\d+(p\d+)?|vd[a-z]+\d*|dasd[a-z]+\d*")
@@ -30,30 +30,30 @@ _UNSAFE_IN_DM_NAMES = re.compile(r"[^A-Za-z0-9#+.:=@_-]")
 
 
 def read_wwid(text: str) -> str:
-    """The WWID that a text means, in whatever notation (see `apply.options.wwid_notations`); UsageError `bad-wwid` says why it is none."""
-    found = meaning(text)
-    if found.fault or not found.wwids:
-        raise _bad_wwid(text, found.fault, found.instead)
-    return check_wwid(found.wwids[0])
+    """Return the WWID that `text` denotes in any notation (see `apply.options.wwid_notations`), or raise UsageError `bad-wwid`."""
+    parsed = meaning(text)
+    if parsed.fault or not parsed.wwids:
+        raise _bad_wwid(text, parsed.fault, parsed.instead)
+    return check_wwid(parsed.wwids[0])
 
 
 @lru_cache(maxsize=256)
 def check_wwid(text: str) -> str:
-    """`text` itself if a section can have it as its WWID; raises UsageError, with the WWID that was probably meant as its hint.
+    """Return `text` if it is valid as the WWID of a section. Otherwise raise UsageError, with the likely WWID as its hint.
 
-    All nodes decide alike by this which stored sections are LUNs: what it takes changes only with the next cluster level.
+    All nodes use this function to decide which stored sections are LUNs, so its rules may change only with a new feature level.
     """
-    why = _wwid_fault(text)
-    if not why and not _is_other_notation(text):
+    error = _wwid_fault(text)
+    if not error and not _is_other_notation(text):
         return text
-    found = meaning(text)
-    meant = found.instead if found.fault else found.wwids[:1]
-    raise _bad_wwid(text, why or found.fault, tuple(wwid for wwid in meant if wwid != text and not _wwid_fault(wwid)))
+    parsed = meaning(text)
+    candidates = parsed.instead if parsed.fault else parsed.wwids[:1]
+    raise _bad_wwid(text, error or parsed.fault, tuple(wwid for wwid in candidates if wwid != text and not _wwid_fault(wwid)))
 
 
 def _bad_wwid(text: str, why: str, instead: tuple[str, ...]) -> UsageError:
-    if not instead and (inside := _EMBEDDED.search(text.lower())) is not None and inside[0] != text:
-        instead = (inside[0],)
+    if not instead and (embedded := _EMBEDDED.search(text.lower())) is not None and embedded[0] != text:
+        instead = (embedded[0],)
     hint = (
         f"did you mean {' or '.join(instead)}?"
         if instead
@@ -63,7 +63,7 @@ def _bad_wwid(text: str, why: str, instead: tuple[str, ...]) -> UsageError:
 
 
 def _is_other_notation(text: str) -> bool:
-    """Whether a text that could be a WWID is a notation that no section was ever stored under."""
+    """Return whether a syntactically valid WWID is really another notation, under which no section has ever been stored."""
     candidate = re.sub(r"-part\d+$", "", text) if "-part" in text else text
     for prefix in _BY_ID_PREFIXES:
         candidate = candidate.removeprefix(prefix)
@@ -76,9 +76,9 @@ def _is_other_notation(text: str) -> bool:
 
 
 def device_path(wwid: str) -> str:
-    """The path of a map's device that neither its alias nor a path device can take away.
+    """Return the stable device path of a map, which neither its alias nor a path device can displace.
 
-    udev makes this link from the device-mapper uuid, in which libdevmapper writes characters outside its own set as `\\xNN`.
+    udev creates this link from the device-mapper UUID, in which libdevmapper escapes characters outside its safe set as `\\xNN`.
     """
     mangled = _UNSAFE_IN_DM_NAMES.sub(lambda match: f"\\x{ord(match[0]):02x}", wwid)
     return f"/dev/disk/by-id/dm-uuid-mpath-{mangled}"
@@ -86,21 +86,21 @@ def device_path(wwid: str) -> str:
 
 @dataclass(frozen=True)
 class AliasType:
-    """The name of a map. Another one is mangled by libdevmapper and sends multipathd into a loop, or costs the map."""
+    """The name of a map. libdevmapper mangles an invalid name, which sends multipathd into a loop or causes the loss of the map."""
 
     @property
     def text(self) -> str:
         return "a name of 1 to 127 letters, digits and _ . : + @ = -, beginning with a letter, digit or _, and unlike sda, dm-0 and mpatha"
 
     def parse(self, value: str) -> str:
-        fault = _alias_fault(value)
-        if fault:
-            raise ValueError(fault)
+        error = _alias_fault(value)
+        if error:
+            raise ValueError(error)
         return value
 
 
 def _wwid_fault(text: str) -> str:
-    """What is wrong with a WWID, or nothing."""
+    """Return why `text` is not a valid WWID, or "" if it is valid."""
     if not text:
         return "it is empty"
     if text in RESERVED:
@@ -119,7 +119,7 @@ def _wwid_fault(text: str) -> str:
 
 
 def _alias_fault(text: str) -> str:
-    """Why a text is no alias, or nothing."""
+    """Return why `text` is not a valid alias, or "" if it is valid."""
     if text == "control":
         return "device-mapper keeps this name for itself"
     if _FRIENDLY.fullmatch(text):
@@ -130,7 +130,7 @@ def _alias_fault(text: str) -> str:
         return f"it has {len(text)} characters"
     if _ALIAS.fullmatch(text):
         return ""
-    strange = _NOT_IN_ALIAS.search(text)
-    if strange is None:
+    bad_char = _NOT_IN_ALIAS.search(text)
+    if bad_char is None:
         return f"it begins with {text[0]!r}" if text else "it is empty"
-    return f"it has {'a blank' if strange[0] == ' ' else repr(strange[0])} in it"
+    return f"it has {'a blank' if bad_char[0] == ' ' else repr(bad_char[0])} in it"

@@ -1,34 +1,35 @@
-"""Which WWID a text means: arrays, hypervisors, udev's links and device-mapper each write the same one in a way of their own.
+"""Recognition of the notations in which arrays, hypervisors, udev links and device-mapper write a WWID.
 
-Case and separators are changed in hexadecimal forms only. What is a vendor's text (`1ATA_…`, `SACME_…`, `t10.…`) stays letter by letter.
-A WWID of a SCSI disk is its identifier behind a digit for the identifier's kind, as udev's scsi_id writes it: 3 for NAA, 2 for EUI-64.
-NAA identifiers begin with 2, 3 or 5 and have 16 digits, or with 6 and have 32 (SPC-6, 7.7.6.6). NVMe namespaces have `eui.`, `uuid.` or
-`nvme.` and no digit before it (the kernel's `wwid` attribute).
+Case and separators are normalized only in hexadecimal forms. Vendor text (`1ATA_…`, `SACME_…`, `t10.…`) is preserved exactly.
+
+The WWID of a SCSI disk is a type digit followed by the identifier, as udev's scsi_id writes it: 3 for NAA, 2 for EUI-64. An NAA
+identifier begins with 2, 3 or 5 and has 16 digits, or begins with 6 and has 32 (SPC-6, 7.7.6.6). The WWID of an NVMe namespace
+begins with `eui.`, `uuid.` or `nvme.` and has no type digit (the kernel's `wwid` attribute).
 """
 
 import re
 from typing import NamedTuple
 
 AROUND = " \t\r\n\f\v\x00\u00a0\u200b\ufeff\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb,;()<>[]{}|*"
-"""What stands around a WWID that was copied from a text or a table."""
+"""Characters that may surround a WWID that was copied from a text or a table."""
 _BEHIND = f"{AROUND}.:"
 _LONGEST = 1024
-"""No notation of a WWID has so many characters."""
+"""A length in characters that no notation of a WWID reaches."""
 
 
 class Meaning(NamedTuple):
-    """What a text stands for."""
+    """The interpretation of a text as a WWID."""
 
     wwids: tuple[str, ...] = ()
-    """The WWIDs that it may stand for, the likeliest first; of several only the disk itself can tell which it is."""
+    """The candidate WWIDs, the most likely first. If there are several, only the disk itself can settle which is right."""
     fault: str = ""
-    """Why none of them is certain, or why there is none; without it the first is meant if nobody knows any of them."""
+    """Why there is no candidate, or no certain one. If empty, the first candidate is used when none of them is a known LUN."""
     instead: tuple[str, ...] = ()
-    """What was probably meant by a text that has a fault."""
+    """The WWIDs that were probably intended, if there is an error."""
 
 
 _PLAIN = re.compile(r"36[0-9a-f]{31}|35[0-9a-f]{15}")
-"""What most LUNs have: it is the same without a closer look."""
+"""The form of most WWIDs, which needs no further parsing."""
 _LABEL = re.compile(
     r"(?:(?:(?:wwid|wwn|uuid|dm_uuid|id_serial|id_wwn|id_wwn_with_extension)\s*[=:]|wwid[/\s]|lun\s+(?=\S{8}))\s*)+", re.IGNORECASE
 )
@@ -45,14 +46,14 @@ _HEX = re.compile(r"[0-9a-f]+", re.IGNORECASE)
 _SEPARATOR = re.compile(r"[:\- ]")
 _GROUPS = re.compile(r"[0-9a-f]{1,8}(?:[:\- ][0-9a-f]{1,8}){5,}", re.IGNORECASE)
 _ALIKE = str.maketrans("OoIl", "0011")
-"""Letters that are taken for digits."""
+"""Letters that are commonly mistaken for digits."""
 _NAA_DIGITS = {"2": 16, "3": 16, "5": 16, "6": 32}
 _EUI_DIGITS = (16, 32)
 _LINK_OF_WORDS = "the link's name holds vendor, model and serial number, not the WWID"
 
 
 def clean(text: str) -> str:
-    """A text without what stands around it, and without the word that says what it is (`wwid=`)."""
+    """Strip surrounding punctuation and a leading label such as `wwid=`."""
     if len(text) > _LONGEST:
         return text
     word = text.strip(AROUND)
@@ -61,46 +62,46 @@ def clean(text: str) -> str:
 
 
 def meaning(text: str) -> Meaning:
-    """Which WWID a text means; never raises. Whether it can be one at all is for `apply.options.wwid` to say."""
+    """Return the WWIDs that `text` may denote. This never raises: `apply.options.wwid` validates the result."""
     if len(text) > _LONGEST or _PLAIN.fullmatch(text):
         return Meaning((text,))
     word = clean(text)
     if (link := _LINK.match(word)) is not None:
         word = word[link.end() :]
     if (uuid := _MAP_UUID.match(word)) is not None:
-        rest = _ESCAPED.sub(lambda found: chr(int(found[1], 16)), PARTITION.sub("", word[uuid.end() :]))
+        rest = _ESCAPED.sub(lambda escape: chr(int(escape[1], 16)), PARTITION.sub("", word[uuid.end() :]))
         return _number(rest) or Meaning((rest,))
     if (name := _MAP_NAME.match(word)) is not None:
         return _number(PARTITION.sub("", word[name.end() :])) or Meaning((word,))
     if (bus := _BUS.match(word)) is None:
         return _number(word) or Meaning((word,))
     kind, rest = bus[1], PARTITION.sub("", word[bus.end() :])
-    if (found := _number(rest, kind.lower())) is not None:
-        return found
+    if (parsed := _number(rest, kind.lower())) is not None:
+        return parsed
     if not kind.islower():
         return Meaning((word,))
     return Meaning((rest,), _LINK_OF_WORDS if kind in ("wwn", "nvme") or (kind == "scsi" and rest.startswith("S")) else "")
 
 
 def _number(word: str, bus: str = "") -> Meaning | None:
-    """What a hexadecimal form means, of a link's name behind its `bus`; None if it is none."""
+    """Interpret a hexadecimal form, or return None if `word` is not one. For a udev link, `bus` is the prefix before `word`."""
     if (uuid := _UUID.fullmatch(word)) is not None:
         return Meaning((f"uuid.{uuid[1].lower()}",))
     if _NVME.fullmatch(word):
         return Meaning((word.lower(),))
-    found = _KIND.match(word)
-    kind = found[1].lower().replace(":", ".") if found else ""
+    prefix = _KIND.match(word)
+    kind = prefix[1].lower().replace(":", ".") if prefix else ""
     digits = _joined(word[len(kind) :])
     if _HEX.fullmatch(digits):
-        of_naa = bus == "wwn" and kind != "eui." and digits[0] in _NAA_DIGITS
-        return _of_digits(digits.lower(), "naa." if of_naa else kind)
+        is_naa = bus == "wwn" and kind != "eui." and digits[0] in _NAA_DIGITS
+        return _of_digits(digits.lower(), "naa." if is_naa else kind)
     if _GROUPS.fullmatch(digits):
         return Meaning(fault="its groups of digits are not all of the same length")
     return _misread(digits, kind) if kind or not bus else None
 
 
 def _joined(word: str) -> str:
-    """The digits of a number in groups of the same length, as 60:01:40:50 or 6001-4050; any other text as it is."""
+    """Join digit groups of equal length, such as 60:01:40:50 or 6001-4050. Return any other text unchanged."""
     first, *groups = _SEPARATOR.split(word)
     size = len(groups[-1]) if groups else 0
     regular = size in (2, 4, 8) and all(len(group) == size for group in groups) and 1 <= len(first) <= size + 1
@@ -108,7 +109,7 @@ def _joined(word: str) -> str:
 
 
 def _of_digits(digits: str, kind: str) -> Meaning | None:
-    """What a row of digits means, in small letters; None if it may be a name that is all digits by chance."""
+    """Interpret lower-case hexadecimal digits. Return None if they may be a name that only happens to look like a number."""
     count, first = len(digits), digits[0]
     scsi, nvme = f"2{digits}", f"eui.{digits}"
     if kind == "eui.":
@@ -121,45 +122,46 @@ def _of_digits(digits: str, kind: str) -> Meaning | None:
         return Meaning(fault=f"no NAA identifier begins with {first}")
     if _NAA_DIGITS.get(first) == count and (kind == "naa." or first in "56"):
         return Meaning((f"3{digits}",))
-    if (wrong := _wrong_length(digits, kind)) is not None:
-        return Meaning(fault=wrong)
+    if (error := _wrong_length(digits, kind)) is not None:
+        return Meaning(fault=error)
     if count in _EUI_DIGITS:
         naa = (f"3{digits}",) if _NAA_DIGITS.get(first) == count else ()
-        both = (scsi, nvme, *naa)
-        return Meaning(both, "the number alone does not say whether it is of a SCSI disk or of an NVMe namespace", both[:2])
+        candidates = (scsi, nvme, *naa)
+        return Meaning(candidates, "the number alone does not say whether it is of a SCSI disk or of an NVMe namespace", candidates[:2])
     return Meaning(fault=f"no identifier of a disk has {count} hexadecimal digits") if kind else None
 
 
 def odd_length(wwid: str) -> str:
-    """What is odd about the length of a WWID that begins as one with a NAA identifier does; empty if nothing is."""
+    """Describe the wrong length of a WWID that begins like an NAA-based one, or return "" if its length is right."""
     return (_HEX.fullmatch(wwid) and wwid.startswith(("35", "36")) and _wrong_length(wwid, "naa.")) or ""
 
 
 def _is_whole(digits: str) -> bool:
-    """Whether these are all digits of a WWID, the one for its kind included."""
+    """Return whether the digits are a complete WWID, including the type digit."""
     if digits[0] == "2":
         return len(digits) - 1 in _EUI_DIGITS
     return digits[0] == "3" and _NAA_DIGITS.get(digits[1:2]) == len(digits) - 1
 
 
 def _wrong_length(digits: str, kind: str) -> str | None:
-    """What is wrong with a number that a digit or a few were lost of, or came to."""
+    """Describe the error if the number appears to have a few digits too many or too few."""
     count = len(digits)
-    for begins, whole, what in (("36", 33, "a WWID"), ("35", 17, "a WWID"), ("6", 32, "an identifier"), ("5", 16, "an identifier")):
-        if digits.startswith(begins) and count != whole and (kind == "naa." or abs(count - whole) <= whole // 8):
-            return f"{what} that begins with {begins} has {whole} digits; this has {count}"
+    for prefix, expected, noun in (("36", 33, "a WWID"), ("35", 17, "a WWID"), ("6", 32, "an identifier"), ("5", 16, "an identifier")):
+        if digits.startswith(prefix) and count != expected and (kind == "naa." or abs(count - expected) <= expected // 8):
+            return f"{noun} that begins with {prefix} has {expected} digits; this has {count}"
     return None
 
 
 def _misread(word: str, kind: str) -> Meaning | None:
-    """A number in which a letter stands that is no hexadecimal digit, such as an O; None if the text is none."""
-    strange = [(place, char) for place, char in enumerate(word, start=1) if not _HEX.fullmatch(char)]
+    """Interpret a number that contains a mistyped letter, such as O for 0. Return None if `word` is not such a number."""
+    bad_chars = [(position, char) for position, char in enumerate(word, start=1) if not _HEX.fullmatch(char)]
     likely = kind in ("naa.", "0x") or (len(word) in (32, 33) and word.startswith(("36", "6")))
-    if not likely or len(strange) > 2 or not word.isascii() or not word.isalnum():
+    if not likely or len(bad_chars) > 2 or not word.isascii() or not word.isalnum():
         return None
-    place, char = strange[0]
+    position, char = bad_chars[0]
     digits = word.translate(_ALIKE)
-    found = _number(kind + digits) if _HEX.fullmatch(digits) else None
+    corrected = _number(kind + digits) if _HEX.fullmatch(digits) else None
     return Meaning(
-        fault=f"character {len(kind) + place} is the letter {char}, which no hexadecimal number has", instead=found.wwids if found else ()
+        fault=f"character {len(kind) + position} is the letter {char}, which no hexadecimal number has",
+        instead=corrected.wwids if corrected else (),
     )

@@ -1,1 +1,1 @@
-"""multipath.conf as text: cut, read, and judged as multipathd would."""
+"""Parsers for multipath.conf and Proxmox VE's storage.cfg, and a model of how multipathd interprets each keyword."""

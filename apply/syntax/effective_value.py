@@ -1,4 +1,4 @@
-"""Which of several values of a keyword multipathd goes by: the order of multipath.conf(5), over a text of it or of a person."""
+"""The effective settings of a LUN, by the precedence rules of multipath.conf(5), from a daemon's or a user's configuration text."""
 
 from collections.abc import Mapping
 
@@ -10,18 +10,18 @@ _NAMES = ("vendor", "product")
 
 
 def set_for_array(config: Statement, vendor: str, product: str) -> dict[str, str]:
-    """What `devices` sets for this kind of array, keyword to value. Of several sections that are about it the later one goes first."""
-    found: dict[str, str] = {}
+    """Return the values that `devices` sets for this kind of array, by keyword. Later matching sections take precedence."""
+    settings: dict[str, str] = {}
     for section in config.sections("devices"):
         for device in section.sections("device"):
             values = device.values()
             if all(_is_about(values.get(name), text) for name, text in zip(_NAMES, (vendor, product), strict=True)):
-                found.update({SYNONYMS.get(keyword, keyword): value for keyword, value in values.items()})
-    return {keyword: value for keyword, value in found.items() if keyword not in (*_NAMES, "revision", "product_blacklist")}
+                settings.update({SYNONYMS.get(keyword, keyword): value for keyword, value in values.items()})
+    return {keyword: value for keyword, value in settings.items() if keyword not in (*_NAMES, "revision", "product_blacklist")}
 
 
 def chosen(config: Statement, array: Mapping[str, str], own: Mapping[str, str]) -> dict[str, str]:
-    """What is in effect for a LUN: `own` is its section in `multipaths`, `array` what is set for its array."""
+    """Return the effective settings of a LUN, given the settings for its `array` and its `own` section in `multipaths`."""
     return {**config.merged("defaults"), **array, **config.merged("overrides"), **own}
 
 

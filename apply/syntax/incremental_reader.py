@@ -1,4 +1,7 @@
-"""A configuration that a program printed, read block by block: after an edit most blocks are those of before. Pure."""
+"""An incremental parser for machine-generated multipath.conf text.
+
+After an edit, most `multipath` blocks are unchanged, so the text is split into blocks and only the changed ones are parsed.
+"""
 
 from collections import deque
 from collections.abc import Mapping
@@ -15,7 +18,7 @@ _BEGIN, _BETWEEN, _END = "\nmultipaths {\n\tmultipath {\n", "\n\t}\n\tmultipath 
 
 
 class _Root(Statement, frozen=True, gc=False):
-    """The root of a text whose LUNs are known already."""
+    """A root statement whose `luns()` result is precomputed."""
 
     known: Mapping[str, Mapping[str, str]] = {}
 
@@ -24,39 +27,39 @@ class _Root(Statement, frozen=True, gc=False):
 
 
 class _Luns(NamedTuple):
-    """The text of each LUN's block, its section, and by WWID what it sets."""
+    """The parsed `multipaths` section: the text and the statement of each block, and the settings by WWID."""
 
     blocks: list[str]
     sections: list[Statement]
     values: dict[str, Mapping[str, str]]
 
     def patched(self, blocks: list[str]) -> "_Luns | None":
-        """The same of other blocks; None unless the same LUNs stand in the same places, and most are as they were."""
-        moved = [*compress(count(), map(ne, self.blocks, blocks))]
-        if len(blocks) != len(self.blocks) or 2 * len(moved) > len(blocks):
+        """Return a copy updated for `blocks`, or None unless the same LUNs are in the same order and most blocks are unchanged."""
+        changed = [*compress(count(), map(ne, self.blocks, blocks))]
+        if len(blocks) != len(self.blocks) or 2 * len(changed) > len(blocks):
             return None
         sections, values = self.sections.copy(), self.values.copy()
-        for place in moved:
-            found = _block(blocks[place])
-            if found is None or found[1] != sections[place].values()["wwid"]:
+        for index in changed:
+            parsed = _block(blocks[index])
+            if parsed is None or parsed[1] != sections[index].values()["wwid"]:
                 return None
-            sections[place], wwid, values[wwid] = found
+            sections[index], wwid, values[wwid] = parsed
         return _Luns(blocks, sections, values)
 
 
 _recent: deque[_Luns] = deque(maxlen=2)
-"""Our file and the daemon's answer are read in turn."""
+"""The last two results, because the managed file and the daemon's reply are parsed alternately."""
 
 
 @lru_cache(maxsize=4)
 def read_blocks(text: str) -> Statement:
-    """What `read` gives, but its numbers of lines mean nothing."""
+    """Return the same tree as `read_conf`, except that its line numbers are meaningless."""
     head, _, rest = text.partition(_BEGIN)
     inside, ended, tail = rest.partition(_END)
     if not ended or (before := _beside(head)) is None or (after := _beside(tail)) is None:
         return read(text)
     blocks = inside.split(_BETWEEN)
-    luns = next(filter(None, (known.patched(blocks) for known in tuple(_recent))), None) or _all_of(blocks)
+    luns = next(filter(None, (cached.patched(blocks) for cached in tuple(_recent))), None) or _all_of(blocks)
     if luns is None:
         return read(text)
     _recent.appendleft(luns)
@@ -65,22 +68,22 @@ def read_blocks(text: str) -> Statement:
 
 
 def _all_of(blocks: list[str]) -> _Luns | None:
-    """None unless each is the section of another LUN."""
-    found = [each for each in map(_block, blocks) if each is not None]
-    values = {wwid: values for _, wwid, values in found}
-    return _Luns(blocks, [section for section, _, _ in found], values) if len(values) == len(blocks) else None
+    """Parse all blocks. Return None unless each is the section of a distinct LUN."""
+    parsed = [block for block in map(_block, blocks) if block is not None]
+    values = {wwid: values for _, wwid, values in parsed}
+    return _Luns(blocks, [section for section, _, _ in parsed], values) if len(values) == len(blocks) else None
 
 
 @lru_cache(maxsize=8)
 def _beside(text: str) -> Statement | None:
-    """What stands before or behind the LUNs, if it is whole by itself and has none."""
+    """Parse the text before or after the LUNs. Return None unless it is complete on its own and contains no LUNs."""
     root = plain(text)
     return None if root is None or root.luns() else root
 
 
-@lru_cache(maxsize=3 * limit("luns_per_node"))  # in our spelling and in the daemon's, with room for edits
+@lru_cache(maxsize=3 * limit("luns_per_node"))  # each block as rendered and as the daemon prints it, with room for edits
 def _block(inside: str) -> tuple[Statement, str, Mapping[str, str]] | None:
-    """The section of one LUN, its WWID, and what it sets."""
+    """Return the section, the WWID and the settings of one LUN's block."""
     root = plain(inside)
     if root is None or "wwid" not in (values := root.values()):
         return None
@@ -88,7 +91,7 @@ def _block(inside: str) -> tuple[Statement, str, Mapping[str, str]] | None:
 
 
 def shared(values: Mapping[str, str]) -> Mapping[str, str]:
-    """One object for equal sections of a LUN, rendered or read: who compares a thousand need not look into them."""
+    """Return one object for all equal LUN sections, rendered or parsed, so that comparing thousands needs only identity checks."""
     return _shared(*sorted(values.items()))
 
 

@@ -1,7 +1,7 @@
-"""What multipathd makes of the free-form parts of multipath.conf: every section, every keyword in it, and every value.
+"""The grammar of multipath.conf: its sections, their keywords, and how multipathd treats each value.
 
-multipathd refuses nothing. It takes a value, changes it to one that it knows, ignores it, or takes it and breaks: stops checking paths,
-or loses maps. Sources: multipath.conf(5), and the keyword tables of the releases 0.7.9 to 0.14.3.
+multipathd never rejects a value. It accepts the value, replaces it with a valid one, ignores it, or accepts it and then breaks (it
+stops checking paths, or loses maps). Sources: multipath.conf(5), and the keyword tables of releases 0.7.9 to 0.14.3.
 """
 
 import difflib
@@ -24,7 +24,7 @@ INT_MAX = 2**31 - 1
 UINT_MAX = 2**32 - 1
 ULONG_MAX = 2**64 - 1
 MOST_FILES = 2**20
-"""To how many open files Linux limits a process if nobody has changed it (fs.nr_open)."""
+"""The default Linux limit on open files per process (fs.nr_open)."""
 
 
 class Effect(enum.Enum):
@@ -32,17 +32,17 @@ class Effect(enum.Enum):
 
     TAKEN = "taken"
     CHANGED = "changed"
-    """It takes another value instead, with a warning that nobody reads."""
+    """multipathd substitutes another value and logs a warning that is easy to miss."""
     IGNORED = "ignored"
     UNSET = "unset"
-    """It takes it for no value at all, and forgets a former one."""
+    """multipathd treats the keyword as not set, and discards any earlier value."""
     BREAKS = "breaks"
-    """It takes it, and then does not work."""
+    """multipathd accepts the value and then malfunctions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What becomes of one value, and in words why, for a message that begins with the keyword."""
+    """The effect of one value, with an explanation that follows the keyword in a message."""
 
     effect: Effect
     why: str = ""
@@ -52,15 +52,15 @@ TAKEN = Reading(Effect.TAKEN)
 
 
 class Reader(Protocol):
-    """How multipathd reads the values of a keyword."""
+    """A model of how multipathd parses the values of a keyword."""
 
     def read(self, value: str) -> Reading:
-        """What becomes of a value."""
+        """Return what multipathd does with `value`."""
 
 
 @dataclass(frozen=True)
 class Words:
-    """One of some words."""
+    """One of a fixed set of words."""
 
     words: tuple[str, ...]
 
@@ -72,7 +72,7 @@ class Words:
 
 @dataclass(frozen=True)
 class Number:
-    """A whole number, which is capped at its range, or one of some words. With `unset`, 0 is taken for no value at all."""
+    """An integer that is clamped to its range, or one of `words`. With `unset`, 0 means that the keyword is not set."""
 
     low: int
     high: int = INT_MAX
@@ -94,36 +94,36 @@ class Number:
 
 @dataclass(frozen=True)
 class LossTimeout:
-    """`infinity` or a number, of which multipathd reads as much as it can, and then keeps the lower 32 bits. 0 is no value at all."""
+    """`infinity` or a number. multipathd parses the longest numeric prefix and keeps the lower 32 bits. 0 means not set."""
 
     def read(self, value: str) -> Reading:
         if value == "infinity":
             return TAKEN
-        found = re.match(r"\s*([+-]?[0-9]{1,40})", value)
-        if found is None:
+        match = re.match(r"\s*([+-]?[0-9]{1,40})", value)
+        if match is None:
             return Reading(Effect.IGNORED, f"{cannot_be(value, 'infinity or a number of seconds')}; multipathd ignores it")
-        number = int(found[1])
-        taken = number & UINT_MAX if abs(number) <= ULONG_MAX else UINT_MAX
-        if not taken:
+        number = int(match[1])
+        effective = number & UINT_MAX if abs(number) <= ULONG_MAX else UINT_MAX
+        if not effective:
             return Reading(Effect.UNSET, f"{shown(value)}: to multipathd that is no value at all")
-        if taken == number and not value[found.end() :].strip():
+        if effective == number and not value[match.end() :].strip():
             return TAKEN
-        read = "infinity" if taken == UINT_MAX else taken
-        return Reading(Effect.CHANGED, f"is misread by multipathd: it takes {read} for {shown(value)}")
+        displayed = "infinity" if effective == UINT_MAX else effective
+        return Reading(Effect.CHANGED, f"is misread by multipathd: it takes {displayed} for {shown(value)}")
 
 
 @dataclass(frozen=True)
 class Octal:
-    """The mode of a file."""
+    """An octal file mode."""
 
     def read(self, value: str) -> Reading:
-        good = re.fullmatch("[0-7]{1,5}", value) is not None and int(value, 8) <= 0o777
-        return TAKEN if good else Reading(Effect.IGNORED, f"{cannot_be(value, 'an octal mode up to 0777')}; multipathd ignores it")
+        is_valid = re.fullmatch("[0-7]{1,5}", value) is not None and int(value, 8) <= 0o777
+        return TAKEN if is_valid else Reading(Effect.IGNORED, f"{cannot_be(value, 'an octal mode up to 0777')}; multipathd ignores it")
 
 
 @dataclass(frozen=True)
 class Text:
-    """Any text; with a `forbidden` character in it, it is ignored."""
+    """Any text. multipathd ignores a value that contains the `forbidden` character."""
 
     forbidden: str = ""
 
@@ -135,7 +135,7 @@ class Text:
 
 @dataclass(frozen=True)
 class Expression:
-    """A regular expression. With a bad one multipathd drops the rule, and what it should have kept apart is not."""
+    """A regular expression. multipathd drops a rule with an invalid one, so the rule no longer excludes its devices."""
 
     invertible: bool = False
 
@@ -149,7 +149,7 @@ class Expression:
 
 @dataclass(frozen=True)
 class Exactly:
-    """A value that multipathd breaks on, or does without, unless it is one of `type`'s."""
+    """A value that must be valid for `type`. With any other value, multipathd breaks or ignores it, as `otherwise` specifies."""
 
     type: ValueType
     otherwise: Effect = Effect.BREAKS
@@ -165,7 +165,7 @@ class Exactly:
 
 @dataclass(frozen=True)
 class _NativeSelector:
-    """A path selector as multipath.conf takes it: the name, the number of its arguments, the arguments."""
+    """A path selector in multipath.conf syntax: the name, the number of arguments, and the arguments."""
 
     text: str = "a path selector of the kernel's with the number of its arguments, such as 'service-time 0'"
 
@@ -178,7 +178,7 @@ class _NativeSelector:
 
 @dataclass(frozen=True)
 class Keyword:
-    """One keyword. `since` is the first release that knows it, `obsolete` says why it should not be used (or is empty)."""
+    """One keyword. `since` is the first release that supports it. `obsolete` is the reason not to use it, or empty."""
 
     reader: Reader
     since: Version = (0, 0, 0)
@@ -187,7 +187,7 @@ class Keyword:
 
 @dataclass(frozen=True)
 class KnownSection:
-    """What may stand in a section: keywords, and sections. `repeats` are those of both that may be there more than once."""
+    """The keywords and subsections that a section may contain. `repeats` names those that may occur more than once."""
 
     keywords: Mapping[str, Keyword]
     sections: Mapping[str, "KnownSection"]
@@ -206,13 +206,13 @@ _POSITIVE = Number(0, unset=True)
 
 
 def _as_option(keyword: str) -> Exactly:
-    """The values of the option of that name, which are all that work."""
+    """Return a reader that accepts the values of the option with that keyword. No other values work."""
     return Exactly(_OPTIONS[keyword].type)
 
 
-def _as_options(table: Mapping[str, Option], besides: Collection[str]) -> dict[str, Reader]:
-    """The same of a whole table, for keywords of which nothing more is known than the option says."""
-    return {option.keyword: _as_option(option.keyword) for option in table.values() if option.keyword not in besides}
+def _as_options(table: Mapping[str, Option], excluded: Collection[str]) -> dict[str, Reader]:
+    """Apply `_as_option` to a whole table, for the keywords about which nothing is known beyond the option's type."""
+    return {option.keyword: _as_option(option.keyword) for option in table.values() if option.keyword not in excluded}
 
 
 _ON_OFF = ("off", "no", "0", "on", "yes", "1")
@@ -245,10 +245,10 @@ _PER_MAP: Mapping[str, Reader] = _as_options(PER_MAP, _ACCESS) | {
     "max_sectors_kb": _POSITIVE,
     "purge_disconnected": _YES_NO,
 }
-"""What `defaults`, `device`, `overrides` and `multipath` share."""
+"""Keywords common to `defaults`, `device`, `overrides` and `multipath`."""
 
 SYNONYMS: Mapping[str, str] = {"checker": "path_checker"}
-"""Another word that multipathd takes for a keyword, and the one that it prints."""
+"""Alternative keywords that multipathd accepts, mapped to the keyword that it prints."""
 
 _PER_PATH: Mapping[str, Reader] = {
     "uid_attribute": Text(),
@@ -262,7 +262,7 @@ _PER_PATH: Mapping[str, Reader] = {
     **dict.fromkeys(("retain_attached_hw_handler", "detect_prio", "detect_checker", "all_tg_pt", "recheck_wwid"), _YES_NO),
     **dict.fromkeys(("detect_pgpolicy", "detect_pgpolicy_use_tpg"), _YES_NO),
 }
-"""What `defaults`, `device` and `overrides` share besides."""
+"""Further keywords common to `defaults`, `device` and `overrides`."""
 
 _DEFAULTS: Mapping[str, Reader] = _as_options(DEFAULTS_ONLY, _PER_PATH) | {
     "verbosity": Number(0, 4),
@@ -340,16 +340,16 @@ FILE = KnownSection(
         "multipaths": KnownSection({}, {"multipath": _MULTIPATH}, frozenset({"multipath"})),
     },
 )
-"""The whole file."""
+"""The grammar of the whole file."""
 
 
 def since(keyword: str, value: str, known: Keyword) -> Version:
-    """The first release that knows a keyword with that value."""
+    """Return the first release that supports a keyword with this value."""
     return max(known.since, _VALUES_SINCE.get(keyword, {}).get(value, (0, 0, 0)))
 
 
 @lru_cache(maxsize=256)
 def nearest(keyword: str, known: tuple[str, ...]) -> str | None:
-    """The one of some names that `keyword` was probably meant to be."""
-    found = difflib.get_close_matches(keyword.lower()[:64].replace("-", "_"), known, n=1, cutoff=0.7)
-    return found[0] if found else None
+    """Return the candidate that is most similar to the misspelled `keyword`, if any."""
+    matches = difflib.get_close_matches(keyword.lower()[:64].replace("-", "_"), known, n=1, cutoff=0.7)
+    return matches[0] if matches else None

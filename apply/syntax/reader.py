@@ -1,4 +1,4 @@
-"""multipath.conf as a tree, cut as multipathd cuts it: what people write, what stands on a disk, and what the daemon prints.
+"""A parser that builds a tree from multipath.conf as multipathd does, for user input, files on disk and the daemon's output.
 
     section {
             keyword "value"
@@ -7,8 +7,8 @@
             }
     }
 
-multipathd refuses nothing: it warns, and leaves out what has no meaning. So does this reader; its warnings are the faults. Who must judge a
-text looks at them, who wants to know what is in effect does not.
+multipathd never rejects a file. It logs a warning and skips what it cannot interpret. This parser does the same and returns its
+warnings as syntax errors. Validation uses those errors, while callers that only need the effective settings ignore them.
 """
 
 import re
@@ -23,16 +23,16 @@ from apply.syntax.keywords import FILE, KnownSection
 from apply.syntax.lexer import LINE_BYTES, Line, Token, TokenKind, is_brace, lines, tokenise, value_of
 from store.limits import limit
 
-# multipathd takes these for headers wherever they stand.
+# multipathd treats these words as section headers wherever they occur.
 _HEADERS = frozenset({*FILE.sections, "device", "multipath"})
 _MAY_OPEN = _HEADERS.union(*(section.sections for section in FILE.sections.values()))
 _PLAIN = re.compile(r'([ \t]*)(?:([a-z_0-9]+) (?:"([ !#-~]*)"|([\w./:+-]+)|\{)|(\})|#.*|)', re.ASCII)
 _PLAIN_LENGTH = LINE_BYTES // 4
-"""No line of so many characters is read as two."""
+"""A line of at most this many characters is never long enough to be read as two lines."""
 
 
 class SyntaxFault(NamedTuple):
-    """What is wrong with the form of a text, and where, from 1."""
+    """A syntax error and its 1-based position."""
 
     line: int
     column: int
@@ -50,21 +50,21 @@ class Statement(msgspec.Struct, frozen=True, gc=False):
     children: Sequence["Statement"] = ()
 
     def values(self, *keywords: str) -> dict[str, str]:
-        """What these keywords, or else all, are set to in this section; the last one holds."""
+        """Return the values of these keywords (default: all) in this section. The last occurrence takes precedence."""
         return {
             child.keyword: child.value for child in self.children if child.value is not None and (not keywords or child.keyword in keywords)
         }
 
     def sections(self, *names: str) -> Iterator["Statement"]:
-        """The sections of these names, or else all, that stand in this one."""
+        """Return the direct subsections with these names (default: all)."""
         return (child for child in self.children if child.value is None and (not names or child.keyword in names))
 
     def merged(self, name: str) -> dict[str, str]:
-        """What the sections of that name set together; later ones win."""
+        """Return the combined values of all subsections called `name`. Later ones take precedence."""
         return {keyword: value for section in self.sections(name) for keyword, value in section.values().items()}
 
     def luns(self) -> Mapping[str, Mapping[str, str]]:
-        """WWID to what its section in `multipaths` sets; for the root of a text."""
+        """Return the settings in `multipaths` by WWID. Call this on the root statement."""
         result: dict[str, dict[str, str]] = {}
         for section in self.sections("multipaths"):
             for values in (block.values() for block in section.sections("multipath")):
@@ -78,51 +78,51 @@ NOTHING = Statement("", None)
 
 
 def read(text: str) -> Statement:
-    """What a text says: a nameless root with its sections."""
+    """Parse a text into a nameless root statement that contains its sections, ignoring syntax errors."""
     return parse(text)[0]
 
 
 @lru_cache(maxsize=16)
 def parse(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
-    """The same, and every fault of its form.
+    """Return the root statement of a text and all its syntax errors.
 
-    The last few are remembered: a host is read back again and again, and what it says rarely changes.
+    Recent results are cached, because a host's configuration is read back repeatedly and rarely changes.
     """
     root = plain(text)
     return (root, ()) if root is not None else _tokenised(text)
 
 
 def plain(text: str) -> Statement | None:
-    """The tree of a faultless text in the form that programs print, without cutting it into tokens; None for any other."""
+    """Parse error-free, machine-generated text without tokenizing it. This fast path returns None for any other text."""
     rows = text.split("\n")
     if max(map(len, rows)) > _PLAIN_LENGTH:
         return None
-    inside: list[Statement] = []
-    around: list[list[Statement]] = []
+    children: list[Statement] = []
+    parents: list[list[Statement]] = []
     for number, line in enumerate(map(_plain_line, rows), start=1):
         if line is None:
             return None
         keyword, value, column, value_column = line
         if value is not None:
-            inside.append(Statement(keyword, value, number, column, value_column))
+            children.append(Statement(keyword, value, number, column, value_column))
         elif keyword == "}":
-            if not around:
+            if not parents:
                 return None
-            inside = around.pop()
+            children = parents.pop()
         elif keyword:
-            around.append(inside)
-            inside = []
-            around[-1].append(Statement(keyword, None, number, column, column, inside))
-    return None if around else Statement("", None, children=inside)
+            parents.append(children)
+            children = []
+            parents[-1].append(Statement(keyword, None, number, column, column, children))
+    return None if parents else Statement("", None, children=children)
 
 
 @lru_cache(maxsize=8 * limit("luns_per_node"))
 def _plain_line(line: str) -> tuple[str, str | None, int, int] | None:
-    """Keyword, value and their columns; the keyword is `}` at a section's end, and empty where nothing is said."""
-    found = _PLAIN.fullmatch(line)
-    if found is None:
+    """Return a line's keyword, value and their columns. The keyword is `}` at the end of a section, and "" for a blank or comment line."""
+    match = _PLAIN.fullmatch(line)
+    if match is None:
         return None
-    indent, keyword, quoted, bare, closing = found.groups()
+    indent, keyword, quoted, bare, closing = match.groups()
     value = bare or quoted
     if value is not None and keyword in _MAY_OPEN:
         return None
@@ -130,46 +130,49 @@ def _plain_line(line: str) -> tuple[str, str | None, int, int] | None:
 
 
 def _tokenised(text: str) -> tuple[Statement, tuple[SyntaxFault, ...]]:
-    inside: list[Statement] = []
-    root = Statement("", None, children=inside)
-    faults: list[SyntaxFault] = []
-    opened: list[tuple[Statement, list[Statement], KnownSection | None]] = [(root, inside, FILE)]
+    children: list[Statement] = []
+    root = Statement("", None, children=children)
+    errors: list[SyntaxFault] = []
+    stack: list[tuple[Statement, list[Statement], KnownSection | None]] = [(root, children, FILE)]
     for line in lines(text):
         tokens = tokenise(line)
         if not tokens:
             continue
         if is_brace(tokens[0], "}"):
             if len(tokens) > 1:
-                faults.append(_fault(line, tokens[1], f"{shown(tokens[1].text)} stands behind '}}': put it on a line of its own"))
-            if len(opened) > 1:
-                opened.pop()
+                errors.append(_fault(line, tokens[1], f"{shown(tokens[1].text)} stands behind '}}': put it on a line of its own"))
+            if len(stack) > 1:
+                stack.pop()
             else:
-                faults.append(_fault(line, tokens[0], "'}' closes nothing"))
+                errors.append(_fault(line, tokens[0], "'}' closes nothing"))
             continue
-        _, siblings, grammar = opened[-1]
+        _, siblings, grammar = stack[-1]
         if _opens(tokens, grammar):
-            inside = []
-            section = Statement(tokens[0].text, None, line.number, tokens[0].column, tokens[0].column, inside)
+            children = []
+            section = Statement(tokens[0].text, None, line.number, tokens[0].column, tokens[0].column, children)
             siblings.append(section)
-            opened.append((section, inside, grammar.sections.get(section.keyword) if grammar else None))
-            fault = _header_fault(line, tokens)
+            stack.append((section, children, grammar.sections.get(section.keyword) if grammar else None))
+            error = _header_fault(line, tokens)
         else:
-            fault, statement = _setting(line, tokens)
+            error, statement = _setting(line, tokens)
             if statement is not None:
                 siblings.append(statement)
-        if fault is not None:
-            faults.append(fault)
-    faults += [SyntaxFault(each.line, each.column, f"the section {shown(each.keyword)} is never closed") for each, _, _ in opened[1:]]
-    return root, tuple(faults)
+        if error is not None:
+            errors.append(error)
+    errors += [
+        SyntaxFault(unclosed.line, unclosed.column, f"the section {shown(unclosed.keyword)} is never closed")
+        for unclosed, _, _ in stack[1:]
+    ]
+    return root, tuple(errors)
 
 
 def _opens(tokens: Sequence[Token], grammar: KnownSection | None) -> bool:
-    """Whether a line is the header of a section, as far as multipathd is concerned."""
+    """Return whether multipathd treats the line as a section header."""
     first = tokens[0]
     if first.kind is not TokenKind.WORD:
         return False
-    known = grammar is not None and first.text in grammar.sections and first.text not in grammar.keywords
-    return known or first.text in _HEADERS or (len(tokens) > 1 and is_brace(tokens[1], "{"))
+    is_subsection = grammar is not None and first.text in grammar.sections and first.text not in grammar.keywords
+    return is_subsection or first.text in _HEADERS or (len(tokens) > 1 and is_brace(tokens[1], "{"))
 
 
 def _header_fault(line: Line, tokens: Sequence[Token]) -> SyntaxFault | None:
@@ -179,7 +182,7 @@ def _header_fault(line: Line, tokens: Sequence[Token]) -> SyntaxFault | None:
 
 
 def _setting(line: Line, tokens: list[Token]) -> tuple[SyntaxFault | None, Statement | None]:
-    """What is wrong with the line of a keyword, and the statement on it if there is one."""
+    """Parse a `keyword value` line. Return its syntax error and its statement, each of which may be None."""
     first, rest = tokens[0], tokens[1:]
     if first.kind is not TokenKind.WORD:
         return _fault(line, first, f"a line cannot begin with {first.text}"), None
@@ -192,12 +195,12 @@ def _setting(line: Line, tokens: list[Token]) -> tuple[SyntaxFault | None, State
     if rest[0].kind is TokenKind.WORD:
         extra = f"the value of {shown(keyword)} has several words: put it in double quotes, or multipathd drops all after its first word"
         return (_fault(line, rest[1], extra) if rest[1:] else None), statement
-    behind = [n for n, token in enumerate(rest[1:], start=2) if token.kind is TokenKind.QUOTE]
-    if not behind:
+    after_quotes = [n for n, token in enumerate(rest[1:], start=2) if token.kind is TokenKind.QUOTE]
+    if not after_quotes:
         return _fault(line, rest[0], "the closing quote is missing"), statement
     return (
-        _fault(line, rest[behind[0]], f"{shown(rest[behind[0]].text)} stands behind the closing quote, where nothing may")
-        if rest[behind[0] :]
+        _fault(line, rest[after_quotes[0]], f"{shown(rest[after_quotes[0]].text)} stands behind the closing quote, where nothing may")
+        if rest[after_quotes[0] :]
         else None
     ), statement
 

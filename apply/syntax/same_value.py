@@ -1,7 +1,8 @@
-"""Whether the daemon's value of a keyword means what was written: it prints numbers, booleans and keys in its own spelling. Pure.
+"""Comparison of a written value with the value that multipathd prints, which spells numbers, booleans and keys in its own way.
 
-What counts as the same belongs to the keyword: `0` is `no` to a switch, `fail` to no_path_retry, and something of its own to a time-out
-that can be `off`. So both values are read by the type that the keyword has as an option. (The behaviour of multipath-tools 0.9.4.)
+Equivalence depends on the keyword. For example, `0` means `no` for a boolean and `fail` for no_path_retry, and is a distinct value
+for a timeout that can be `off`. Both values are therefore parsed with the keyword's option type. Source: the behaviour of
+multipath-tools 0.9.4.
 """
 
 from collections.abc import Mapping
@@ -11,25 +12,25 @@ from apply.options.tables import TABLES
 from apply.options.values import ValueType, YesNo
 
 _MISPRINTED = frozenset({"force_sync", "retrigger_tries"})
-"""multipath-tools 0.9.4 shows `yes` and `0` for these, whatever is in effect. And `max` for a `max_fds` that is the system's limit."""
+"""multipath-tools 0.9.4 always prints `yes` and `0` for these. It also prints `max` for a `max_fds` that equals the system limit."""
 
 _TYPES: Mapping[str, ValueType] = {
     **{option.keyword: option.type for option in TABLES[Scope.DEFAULTS].values() if option.rendered},
     **dict.fromkeys(("user_friendly_names", "retain_attached_hw_handler"), YesNo()),
 }
 _TEXTS = frozenset({"alias", "wwid", "vendor", "product", "revision", "product_blacklist", "prio_args", "enable_foreign"})
-"""Keywords whose value is compared as it stands."""
+"""Keywords whose values are compared verbatim."""
 
 
-def same_value(key: str, wanted: str, found: str | None) -> bool:
-    """Whether `found`, None if it is not set, means the same as `wanted`."""
-    if found is None:
+def same_value(key: str, wanted: str, actual: str | None) -> bool:
+    """Return whether `actual` (None if the keyword is not set) is equivalent to `wanted`."""
+    if actual is None:
         return False
-    if key in _MISPRINTED or (key == "max_fds" and found == "max"):
+    if key in _MISPRINTED or (key == "max_fds" and actual == "max"):
         return True
     if key == "reservation_key":
-        return _hexadecimal(wanted) == _hexadecimal(found)
-    return wanted == found or (key not in _TEXTS and _canonical(key, wanted) == _canonical(key, found))
+        return _hexadecimal(wanted) == _hexadecimal(actual)
+    return wanted == actual or (key not in _TEXTS and _canonical(key, wanted) == _canonical(key, actual))
 
 
 def _hexadecimal(value: str) -> str:
@@ -38,7 +39,7 @@ def _hexadecimal(value: str) -> str:
 
 
 def _canonical(key: str, value: str) -> str:
-    """The value as its option has it; what that would not take stays, but for blanks and zeros in front."""
+    """Return the canonical value for the option. An invalid value only has its whitespace and leading zeros normalized."""
     text = " ".join(value.split())
     text = str(int(text)) if text.isascii() and text.isdecimal() else text
     try:

@@ -1,7 +1,7 @@
-"""Proxmox VE's storage.cfg, read as Proxmox VE reads it (PVE::SectionConfig, PVE::Storage::Plugin), and never as a whole.
+"""A parser for Proxmox VE's storage.cfg that follows PVE::SectionConfig and PVE::Storage::Plugin, but extracts only a few properties.
 
-It can hold passwords. Taken is what says where a storage is; whatever else a section has is passed over, and nothing that comes out of
-this module holds any of it. So whoever reads the file by this module cannot tell anybody more.
+The file can contain passwords. Only the properties that locate a storage are read. All others are skipped and never appear in a
+result, so a caller of this module cannot leak them.
 """
 
 import re
@@ -14,14 +14,14 @@ from store.booleans import truth
 from store.limits import limit
 
 BLOCK_TYPES = frozenset({"lvm", "lvmthin", "iscsi", "iscsidirect", "zfspool"})
-"""Those of which the data may be on a LUN of this host."""
+"""Storage types whose data may be on a LUN of this host."""
 TYPES = BLOCK_TYPES | frozenset({"btrfs", "cephfs", "cifs", "dir", "drbd", "esxi", "glusterfs", "nfs", "pbs", "rbd", "sheepdog", "zfs"})
-"""The types that Proxmox' documentation has or had."""
+"""All storage types in current and past Proxmox VE documentation."""
 TAKEN = ("vgname", "pool", "base", "portal", "target", "nodes", "shared", "disable")
-"""The properties that are read, beside type and id."""
+"""The properties that are read in addition to type and ID."""
 
 _HEADER = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
-"""The look ahead counts the words first: else each colon of a line that is no header would be tried, to the line's end."""
+"""The lookahead counts the words first. Without it, each colon in a non-header line would start a scan to the end of the line."""
 _MALFORMED_HEADER = re.compile(r"\s*+[\w-]++\s*+:", re.ASCII)
 _PLUGIN_TYPE = re.compile(r"[a-z][a-z0-9_-]{0,63}")
 _CREDENTIAL = re.compile(r"pass|pw|secret|token|key|user|auth|cred")
@@ -30,14 +30,14 @@ _WORD = re.compile(r"[!-~]{1,255}")
 _LUN_VOLUME = re.compile(r"(?:\d+\.)*((?:scsi|dm-uuid-mpath)-.+)")
 _FLAGS = frozenset({"shared", "disable"})
 _FOR_ALL = frozenset({"iscsi", "iscsidirect"})
-"""Types that are shared whatever their section says."""
+"""Types that are always shared, regardless of their `shared` property."""
 
 
 @dataclass(frozen=True)
 class ProxmoxStorage:
-    """One storage. `line` is that of its header, from 1; a property that it lacks is "". `nodes` None = all.
+    """One storage. `line` is the 1-based line of its header. A missing property is "", and `nodes` is None for all nodes.
 
-    `base` is a volume of another storage, `<storage>:<volume>`. `shared`: all its nodes have the same one, and not each its own.
+    `base` is a volume of another storage, `<storage>:<volume>`. `shared` means that all its nodes access the same storage.
     """
 
     type: str
@@ -54,7 +54,7 @@ class ProxmoxStorage:
 
 
 class Skipped(NamedTuple):
-    """A part of the file that was not read as a storage: its first line (from 1), and a sentence that says why."""
+    """A part of the file that was not read as a storage: its 1-based first line, and the reason."""
 
     line: int
     message: str
@@ -62,9 +62,10 @@ class Skipped(NamedTuple):
 
 @dataclass(frozen=True)
 class StorageCfg:
-    """What is taken of a file. `swallowed` are the lines (from 1) of headers that count for nothing, since no empty line is before them.
+    """The parsed contents of a storage.cfg.
 
-    `skipped` lists all other sections that are not among the storages.
+    `swallowed` lists the 1-based lines of headers that are ignored because no empty line precedes them. `skipped` lists all other
+    sections that are not among the storages.
     """
 
     storages: tuple[ProxmoxStorage, ...] = ()
@@ -83,10 +84,10 @@ def lun_link(base: str) -> str:
 
 
 def read_storage_cfg(text: str | bytes) -> StorageCfg:
-    """The storages of a text, in its order; never raises. Its lines end in LF.
+    """Return the storages in a text with LF line endings, in file order. This never raises.
 
-    A section ends with an empty line alone. Of two properties of one name the first counts, of two sections of one id the second. What is
-    of a type that nobody documents is left out, and so is what follows the bounds on bytes and storages.
+    Only an empty line ends a section. Of two properties with the same name, the first is used. Of two sections with the same ID,
+    the second is used. Undocumented types are skipped, as is everything beyond the limits on bytes and storages.
     """
     decoded = (
         text[: limit("storage_cfg_bytes")].decode("utf-8", "replace") if isinstance(text, bytes) else text[: limit("storage_cfg_bytes")]
@@ -95,12 +96,15 @@ def read_storage_cfg(text: str | bytes) -> StorageCfg:
     for number, line in enumerate(decoded.split("\n"), start=1):
         reader.feed(number, line)
     reader.end()
-    found, most, skipped = list(reader.found.values()), limit("storage_cfg_storages"), reader.skipped
-    skipped += [Skipped(storage.line, f"storage {storage.id} is skipped: only {most} storages are read") for storage in found[most:]]
+    storages, max_storages, skipped = list(reader.found.values()), limit("storage_cfg_storages"), reader.skipped
+    skipped += [
+        Skipped(storage.line, f"storage {storage.id} is skipped: only {max_storages} storages are read")
+        for storage in storages[max_storages:]
+    ]
     if len(text) > limit("storage_cfg_bytes"):
         message = f"the rest of the file is skipped: only {limit('storage_cfg_bytes'):,} bytes are read"
         skipped.append(Skipped(decoded.count("\n") + 1, message))
-    return StorageCfg(tuple(found[:most]), tuple(reader.swallowed), tuple(sorted(skipped)))
+    return StorageCfg(tuple(storages[:max_storages]), tuple(reader.swallowed), tuple(sorted(skipped)))
 
 
 @dataclass
@@ -112,13 +116,13 @@ class _Reader:
     skipped: list[Skipped] = field(default_factory=list)
     inside: bool = False
     header: tuple[str, str, int] | None = None
-    """Type, id and line of the section that is read; None in one that is left out."""
+    """The type, ID and line of the current section, or None in a skipped section."""
     options: dict[str, str] = field(default_factory=dict)
 
     def feed(self, number: int, line: str) -> None:
         if line.lstrip().startswith("#"):
             return
-        if line in ("", "0"):  # what Perl takes for false
+        if line in ("", "0"):  # the strings that are false in Perl
             self.end()
         elif self.inside:
             self.property(number, line)
