@@ -1,1 +1,1 @@
-"""What a configuration means for the cluster, and what speaks against it."""
+"""The typed model of the cluster configuration, the validation of edits, and the import of existing configuration files."""

@@ -1,9 +1,11 @@
-"""Where the options of `defaults` are written, so that they are in effect on the LUNs of the configuration and on no other map.
+"""Placement of the options of `defaults` in multipath.conf, so that they apply to the configured LUNs and to no other map.
 
-multipathd looks for an option in a LUN's own section, then in `overrides`, in `devices`, in its built-in table of arrays, and last in
-`defaults`. What the free-form overrides set themselves stays theirs: such an option is written as a default, before which they go. That
-holds for all LUNs also if they set it for one kind of device, for nodes do not know alike which LUN is of which kind. What they set in
-their own `defaults` takes the place of the configuration's value.
+multipathd looks up an option in the LUN's own section, then in `overrides`, in `devices`, in its built-in hardware table, and last
+in `defaults`.
+
+An option that the free-form overrides also set is written as a plain default, so that the overrides take precedence. This applies
+to all LUNs even if the overrides set the option for one kind of device, because nodes do not all know which LUN is of which kind. A
+value in the overrides' own `defaults` section replaces the configured value.
 """
 
 from collections.abc import Mapping
@@ -18,7 +20,7 @@ from store.replica.feature_level import SETTINGS_REACH_LUNS
 
 @dataclass(frozen=True)
 class Placed:
-    """Keyword to value, by the section that it goes into; `luns` into that of each LUN, where its own values go before."""
+    """Values by keyword, grouped by destination section. `luns` goes into each LUN's section, where its own values take precedence."""
 
     defaults: Mapping[str, str] = field(default_factory=dict)
     luns: Mapping[str, str] = field(default_factory=dict)
@@ -26,21 +28,21 @@ class Placed:
 
 
 def place(model: Model, options: Mapping[str, str]) -> Placed:
-    """Where these options of the model's `defaults` go."""
+    """Distribute these options of the model's `defaults` over the sections of multipath.conf."""
     if model.level < SETTINGS_REACH_LUNS:
         return Placed(options)
-    text = read(model.overrides)
-    taken, instead = set_by(text), text.merged("defaults")
-    reaches = {keyword: Reach.ALL if keyword in taken else reach_of(keyword) for keyword in options}
+    root = read(model.overrides)
+    overridden, replacements = set_by(root), root.merged("defaults")
+    precedences = {keyword: Reach.ALL if keyword in overridden else reach_of(keyword) for keyword in options}
 
-    def going(reach: Reach) -> dict[str, str]:
-        return {keyword: instead.get(keyword, value) for keyword, value in options.items() if reaches[keyword] is reach}
+    def options_with(precedence: Reach) -> dict[str, str]:
+        return {keyword: replacements.get(keyword, value) for keyword, value in options.items() if precedences[keyword] is precedence}
 
-    luns, ports = going(Reach.LUNS), going(Reach.PORTS)
+    luns, ports = options_with(Reach.LUNS), options_with(Reach.PORTS)
     return Placed({keyword: value for keyword, value in options.items() if keyword not in luns and keyword not in ports}, luns, ports)
 
 
 def set_by(text: Statement) -> frozenset[str]:
-    """The keywords that free-form overrides set for all maps, or for a kind of device."""
-    sections = [*text.sections("overrides"), *(device for each in text.sections("devices") for device in each.sections("device"))]
+    """Return the keywords that the free-form overrides set for all maps or for a kind of device."""
+    sections = [*text.sections("overrides"), *(device for devices in text.sections("devices") for device in devices.sections("device"))]
     return frozenset(SYNONYMS.get(keyword, keyword) for section in sections for keyword in section.values())

@@ -1,4 +1,4 @@
-"""What an edit or a new feature level makes of the LUNs, beside what multipathd goes by now."""
+"""A preview of how an edit or a new feature level changes the settings that multipathd currently applies to each LUN."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ _PER_MAP = frozenset(option.keyword for option in PER_MAP.values())
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One option that becomes another: what holds `now`, None if this node cannot tell, and `then`."""
+    """A change of one option from `now` to `then`. `now` is None if this node does not know the current value."""
 
     option: str
     now: str | None
@@ -29,7 +29,7 @@ class Setting:
         return f"{self.option} {self.then}" + ("" if self.now is None else f" instead of {self.now or 'none'}")
 
     def json(self) -> dict[str, Any]:
-        """As it stands in answers."""
+        """Return the representation used in API responses."""
         return {"option": self.option, "now": self.now, "then": self.then}
 
 
@@ -45,20 +45,20 @@ class Effect:
         return f"{self.alias or self.wwid}: {', '.join(map(str, self.settings))}"
 
     def json(self) -> dict[str, Any]:
-        """As it stands in answers."""
+        """Return the representation used in API responses."""
         return {"wwid": self.wwid, "alias": self.alias, "settings": [setting.json() for setting in self.settings]}
 
 
 def effects(before: Model, after: Model, hosts: Hosts) -> Iterator[Effect]:
-    """The LUNs for which something else holds than now, by WWID. What the configuration says of them as before is not looked at.
+    """Yield the LUNs whose effective settings change, sorted by WWID. Options whose configured value is unchanged are not compared.
 
-    Of a LUN that is new, and not here, nobody can say that anything changes.
+    A new LUN that this node does not see is skipped, because its current settings are unknown.
     """
     old, new = _Wanted(before), _Wanted(after)
     for wwid, lun in sorted(after.luns.items()):
         array = hosts.array_of(wwid) if lun.enabled else None
-        had, wanted = old.of(wwid, array), new.of(wwid, array)
-        changed = {keyword: value for keyword, value in sorted(wanted.items()) if had.get(keyword) != value}
+        previous, wanted = old.of(wwid, array), new.of(wwid, array)
+        changed = {keyword: value for keyword, value in sorted(wanted.items()) if previous.get(keyword) != value}
         now = hosts.in_effect(wwid) if changed else None
         if now is None and wwid not in before.luns:
             continue
@@ -72,27 +72,29 @@ def effects(before: Model, after: Model, hosts: Hosts) -> Iterator[Effect]:
 
 
 class _Wanted:
-    """What a configuration brings into effect for its LUNs."""
+    """The settings that a configuration puts into effect for its LUNs."""
 
     def __init__(self, model: Model) -> None:
         self._model = model
         self._placed = place(model, model.defaults)
-        taken = set_by(read(model.overrides))
-        self._weak = {keyword: value for keyword, value in self._placed.defaults.items() if keyword in _PER_MAP and keyword not in taken}
+        overridden = set_by(read(model.overrides))
+        self._weak = {
+            keyword: value for keyword, value in self._placed.defaults.items() if keyword in _PER_MAP and keyword not in overridden
+        }
 
     def of(self, wwid: str, array: Array | None) -> Mapping[str, str]:
-        """Keyword to value. A mere default counts where the array is known, and has nothing of its own."""
+        """Return a LUN's values by keyword. A plain default is included only if the array is known and does not set the keyword."""
         lun = self._model.luns.get(wwid)
         if lun is None or not lun.enabled:
             return {}
         if array is None:
             return {**self._placed.luns, **lun.options}
-        weak = {keyword: value for keyword, value in self._weak.items() if keyword not in array.settings}
+        defaults = {keyword: value for keyword, value in self._weak.items() if keyword not in array.settings}
         detected = detects(self._model, array, lun.options) if array.alua else ()
-        found = {**weak, **self._placed.luns, **lun.options}
-        return {keyword: value for keyword, value in found.items() if keyword not in detected}
+        settings = {**defaults, **self._placed.luns, **lun.options}
+        return {keyword: value for keyword, value in settings.items() if keyword not in detected}
 
 
-def named(found: Iterator[Effect]) -> tuple[tuple[Effect, ...], int]:
-    """As many as an answer names, and how many more there are."""
-    return tuple(islice(found, limit("changed_luns"))), sum(1 for _ in found)
+def named(changes: Iterator[Effect]) -> tuple[tuple[Effect, ...], int]:
+    """Return as many changes as a response lists, and the number of remaining ones."""
+    return tuple(islice(changes, limit("changed_luns"))), sum(1 for _ in changes)

@@ -1,7 +1,7 @@
-"""Which nodes should see a LUN, derived from the storages that stand on it.
+"""Derivation of the nodes that should see a LUN from the storages that use the LUN.
 
-A storage without `nodes` is on all members. What stands on a volume of another storage needs that storage too, so it is on
-the nodes that all storages down to the LUN share. (As in Proxmox VE's storage.cfg.)
+A storage without `nodes` is available on all members. A storage that is based on another storage's volume also needs that storage.
+It is therefore available on the intersection of the nodes of all storages down to the LUN, as in Proxmox VE's storage.cfg.
 """
 
 from collections.abc import Collection, Mapping
@@ -18,7 +18,7 @@ from store.document import STORAGE_PREFIX, WWID_PREFIX
 
 @dataclass(frozen=True)
 class Consumer:
-    """A storage that uses a LUN, and the storage through which it does ("" if the LUN itself is listed there)."""
+    """A storage that uses a LUN. `via` is its base storage, or "" if it uses the LUN directly."""
 
     storage: str
     type: str
@@ -29,23 +29,24 @@ NOTHING: Mapping[str, frozenset[str]] = MappingProxyType({})
 
 
 class ProxmoxNodes(NamedTuple):
-    """The nodes of a storage that Proxmox VE has: those that tell so, and the host names that its section has (None = all)."""
+    """The nodes of a Proxmox VE storage: the members that report it, and the host names listed in its section (None for all)."""
 
     telling: frozenset[str] = frozenset()
     named: frozenset[str] | None = None
 
 
 ProxmoxUsers = Mapping[str, Mapping[Consumer, ProxmoxNodes]]
-"""By WWID: the storages that Proxmox VE has on a LUN."""
+"""The Proxmox VE storages on each LUN, by WWID."""
 NOBODY: ProxmoxUsers = MappingProxyType({})
 
 
 @dataclass(frozen=True)
 class ExpectedNodes:
-    """The members that should see a LUN, and why.
+    """The members that should see a LUN, and the reason.
 
-    `source`, the first that fits: explicit (set by hand), storage-chain (its consumers), inferred (nodes found a volume group on it),
-    proxmox (Proxmox VE has a storage on it), fallback (every node that has a multipath storage), none (nobody uses it).
+    `source` is the first of these that applies: explicit (set manually), storage-chain (derived from its consumers), inferred
+    (nodes found a volume group on it), proxmox (Proxmox VE has a storage on it), fallback (every node that has a multipath
+    storage), none (the LUN is unused).
     """
 
     nodes: frozenset[str]
@@ -55,7 +56,7 @@ class ExpectedNodes:
 
 @lru_cache(maxsize=4)
 def _alike(nodes: frozenset[str], source: str) -> ExpectedNodes:
-    """One object from edit to edit: who compares a thousand LUNs then need not look into it."""
+    """Return the same object across edits, so that comparing thousands of LUNs needs only identity checks."""
     return ExpectedNodes(nodes, source)
 
 
@@ -65,118 +66,119 @@ def expected_nodes(
     inferred: Mapping[str, frozenset[str]] = NOTHING,
     proxmox: ProxmoxUsers = NOBODY,
 ) -> tuple[Mapping[str, ExpectedNodes], tuple[Problem, ...]]:
-    """The expected nodes of every LUN, by WWID, and warnings about nodes that are no members.
+    """Return the expected nodes of every LUN by WWID, and warnings about listed nodes that are not members.
 
-    `inferred` is what nodes report: by WWID the names of the volume groups that stand on the map somewhere. It counts for
-    `lvm` storages that name no base. `proxmox` are the storages that Proxmox VE has on a LUN.
+    `inferred` maps a WWID to the volume groups that nodes report on its map. It is used for `lvm` storages without a base.
+    `proxmox` lists the Proxmox VE storages on each LUN.
     """
-    everyone = frozenset(members)
-    chains = _chains(model, everyone)
-    # Most LUNs are named nowhere, and all of those are expected alike.
-    named = {*chains, *inferred, *proxmox, *(wwid for wwid, lun in model.luns.items() if lun.nodes is not None or not lun.enabled)}
-    for_all = [storage for storage in model.storages.values() if storage.enabled and storage.offers_maps and storage.wwids is None]
-    result = dict.fromkeys(model.luns, _alike(_union(for_all, everyone), "fallback" if for_all else "none"))
-    for wwid in named & result.keys():
+    member_set = frozenset(members)
+    chains = _chains(model, member_set)
+    # Most LUNs are not referenced anywhere, and they all have the same expected nodes.
+    referenced = {*chains, *inferred, *proxmox, *(wwid for wwid, lun in model.luns.items() if lun.nodes is not None or not lun.enabled)}
+    unrestricted = [storage for storage in model.storages.values() if storage.enabled and storage.offers_maps and storage.wwids is None]
+    result = dict.fromkeys(model.luns, _alike(_union(unrestricted, member_set), "fallback" if unrestricted else "none"))
+    for wwid in referenced & result.keys():
         lun = model.luns[wwid]
-        found = _expected(lun, model, everyone, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))
-        result[wwid] = found if lun.enabled else ExpectedNodes(frozenset(), "none", found.consumers)
-    return result, tuple(_strangers(model, everyone))
+        expected = _expected(lun, model, member_set, chains.get(wwid, {}), inferred.get(wwid, frozenset()), proxmox.get(wwid, {}))
+        result[wwid] = expected if lun.enabled else ExpectedNodes(frozenset(), "none", expected.consumers)
+    return result, tuple(_strangers(model, member_set))
 
 
 def _expected(
     lun: Lun,
     model: Model,
-    everyone: frozenset[str],
+    members: frozenset[str],
     chains: Mapping[Consumer, frozenset[str]],
-    groups: frozenset[str],
+    volume_groups: frozenset[str],
     proxmox: Mapping[Consumer, ProxmoxNodes],
 ) -> ExpectedNodes:
     consumers = tuple(sorted(chains, key=lambda consumer: consumer.storage))
     if lun.nodes is not None:
-        return ExpectedNodes(lun.nodes & everyone, "explicit", consumers)
+        return ExpectedNodes(lun.nodes & members, "explicit", consumers)
     if consumers:
         return ExpectedNodes(frozenset().union(*chains.values()), "storage-chain", consumers)
     enabled = [storage for storage in model.storages.values() if storage.enabled]
-    standing = [storage for storage in enabled if storage.base is None and storage.options.get("vgname") in groups]
-    if standing:  # who is known to need it goes before all who might
-        consumers = tuple(Consumer(storage.id, storage.type, "") for storage in standing)
-        return ExpectedNodes(_union(standing, everyone), "inferred", consumers)
+    dependents = [storage for storage in enabled if storage.base is None and storage.options.get("vgname") in volume_groups]
+    if dependents:  # nodes that are known to need the LUN take precedence over nodes that might need it
+        consumers = tuple(Consumer(storage.id, storage.type, "") for storage in dependents)
+        return ExpectedNodes(_union(dependents, members), "inferred", consumers)
     fallback = [storage for storage in enabled if storage.exposes(lun.wwid)]
     if proxmox:
         consumers = tuple(sorted(proxmox, key=lambda consumer: consumer.storage))
-        return ExpectedNodes(_of_proxmox(proxmox.values(), everyone, _union(fallback, everyone)), "proxmox", consumers)
+        return ExpectedNodes(_of_proxmox(proxmox.values(), members, _union(fallback, members)), "proxmox", consumers)
     if fallback:
-        return ExpectedNodes(_union(fallback, everyone), "fallback")
+        return ExpectedNodes(_union(fallback, members), "fallback")
     return ExpectedNodes(frozenset(), "none")
 
 
-def _of_proxmox(storages: Collection[ProxmoxNodes], everyone: frozenset[str], otherwise: frozenset[str]) -> frozenset[str]:
-    """Who needs a LUN on which Proxmox VE has these storages.
+def _of_proxmox(storages: Collection[ProxmoxNodes], members: frozenset[str], fallback: frozenset[str]) -> frozenset[str]:
+    """Return the members that need a LUN with these Proxmox VE storages.
 
-    One for all of its nodes does not say which these are: a member that tells nothing may be one, so nobody is left out for it.
+    A storage for all Proxmox VE nodes does not list them. A member that reports nothing may be such a node, so the `fallback` nodes
+    are included.
     """
-    named = frozenset().union(*(storage.named or () for storage in storages))
-    found = frozenset(node for node in everyone if node.lower() in named).union(*(storage.telling for storage in storages))
-    return (found | (otherwise if any(storage.named is None for storage in storages) else frozenset())) & everyone
+    host_names = frozenset().union(*(storage.named or () for storage in storages))
+    nodes = frozenset(node for node in members if node.lower() in host_names).union(*(storage.telling for storage in storages))
+    return (nodes | (fallback if any(storage.named is None for storage in storages) else frozenset())) & members
 
 
-def _chains(model: Model, everyone: frozenset[str]) -> dict[str, dict[Consumer, frozenset[str]]]:
-    """By WWID: each storage that names the LUN or stands on it, with the nodes on which it does."""
+def _chains(model: Model, members: frozenset[str]) -> dict[str, dict[Consumer, frozenset[str]]]:
+    """Return, by WWID, each storage that lists or depends on the LUN, with the nodes on which it does."""
     chains: dict[str, dict[Consumer, frozenset[str]]] = {}
     for storage in model.storages.values():
         if not storage.enabled:
             continue
         if storage.offers_maps:
             for wwid in storage.wwids or ():
-                chains.setdefault(wwid, {})[Consumer(storage.id, storage.type, "")] = _nodes(storage, everyone)
+                chains.setdefault(wwid, {})[Consumer(storage.id, storage.type, "")] = _nodes(storage, members)
         if storage.base is not None:
-            wwid, nodes = _down(storage, model, everyone)
+            wwid, nodes = _down(storage, model, members)
             if wwid:
                 chains.setdefault(wwid, {})[Consumer(storage.id, storage.type, storage.base[0])] = nodes
     return chains
 
 
 def nodes_of(storage: Storage, model: Model, members: Collection[str]) -> frozenset[str]:
-    """The members on which a storage may be used: those that it shares with its bases."""
+    """Return the members on which a storage can be used: those that it has in common with its bases."""
     return _down(storage, model, frozenset(members))[1]
 
 
-def _down(storage: Storage, model: Model, everyone: frozenset[str]) -> tuple[str, frozenset[str]]:
-    """The LUN at the end of a storage's chain of bases ("" if it ends elsewhere), and the nodes that all of it shares."""
-    nodes = _nodes(storage, everyone)
-    seen = {storage.id}
+def _down(storage: Storage, model: Model, members: frozenset[str]) -> tuple[str, frozenset[str]]:
+    """Follow a storage's chain of bases. Return the LUN at its end ("" if there is none) and the nodes common to the whole chain."""
+    nodes = _nodes(storage, members)
+    visited = {storage.id}
     while storage.base is not None:
         name, volume = storage.base
         base = model.storages.get(name)
-        if base is None or not base.enabled or base.id in seen:
+        if base is None or not base.enabled or base.id in visited:
             break
-        nodes &= _nodes(base, everyone)
+        nodes &= _nodes(base, members)
         if base.offers_maps:
             return (volume if base.exposes(volume) else ""), nodes
-        seen.add(base.id)
+        visited.add(base.id)
         storage = base
     return "", nodes
 
 
-def _nodes(storage: Storage, everyone: frozenset[str]) -> frozenset[str]:
-    return everyone if storage.nodes is None else storage.nodes & everyone
+def _nodes(storage: Storage, members: frozenset[str]) -> frozenset[str]:
+    return members if storage.nodes is None else storage.nodes & members
 
 
-def _union(storages: Collection[Storage], everyone: frozenset[str]) -> frozenset[str]:
-    return frozenset().union(*(_nodes(storage, everyone) for storage in storages))
+def _union(storages: Collection[Storage], members: frozenset[str]) -> frozenset[str]:
+    return frozenset().union(*(_nodes(storage, members) for storage in storages))
 
 
-def _strangers(model: Model, everyone: frozenset[str]) -> list[Problem]:
-    named = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
-    named += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
+def _strangers(model: Model, members: frozenset[str]) -> list[Problem]:
+    node_lists = [(WWID_PREFIX + lun.wwid, f"LUN {lun.wwid}", lun.nodes) for lun in model.luns.values() if lun.nodes]
+    node_lists += [(STORAGE_PREFIX + s.id, f"storage {s.id}", s.nodes) for s in model.storages.values() if s.nodes]
     return [
         Problem(
             "unknown-node",
             key,
-            f"{title}: {', '.join(sorted(nodes - everyone))} is no member of this cluster",
+            f"{title}: {', '.join(sorted(nodes - members))} is no member of this cluster",
             "nodes",
             severity=Severity.WARNING,
         )
-        for key, title, nodes in named
-        if nodes - everyone
+        for key, title, nodes in node_lists
+        if nodes - members
     ]

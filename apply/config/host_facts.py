@@ -1,4 +1,4 @@
-"""What the nodes say of their hosts, as far as an edit is judged by it: the tools they have, and how they see a LUN."""
+"""The host facts that validation uses: each node's release of multipath-tools, and how the nodes see each LUN."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ from apply.options.option import Version
 
 @dataclass(frozen=True, slots=True)
 class Sighting:
-    """How one node sees a LUN. What it does not tell is empty."""
+    """A LUN as one node reports it. Fields that the node does not report are empty."""
 
     node: str
     vendor: str = ""
@@ -17,21 +17,21 @@ class Sighting:
     devnodes: tuple[str, ...] = ()
     """The paths' device names, such as sda."""
     protocols: tuple[str, ...] = ()
-    """As multipathd calls them, such as scsi:fcp."""
+    """The protocols in multipathd's notation, such as scsi:fcp."""
     name: str = ""
-    """What the LUN's map is called there; empty if it has none, or it is not told."""
+    """The name of the LUN's map on that node. Empty if there is no map or the name is not reported."""
 
 
 @dataclass(frozen=True, slots=True)
 class Array:
-    """A kind of array as the daemon of this node knows it."""
+    """An array model as this node's multipathd knows it."""
 
     vendor: str
     product: str
     settings: Mapping[str, str]
-    """What is set for it before `defaults`: by the table of multipath-tools, or by a file. Keyword to value."""
+    """The values, by keyword, that take precedence over `defaults`. They come from the built-in hardware table or from a file."""
     alua: bool = False
-    """It tells by itself which of its ports are the better ones."""
+    """Whether the array reports its preferred ports through ALUA."""
 
     @property
     def name(self) -> str:
@@ -39,35 +39,35 @@ class Array:
 
 
 class Hosts(Protocol):
-    """Where the answers come from."""
+    """The source of host facts."""
 
     def oldest_tools(self) -> tuple[Version, str] | None:
-        """The oldest release of multipath-tools that a node has, and the node; None if no node told."""
+        """Return the oldest release of multipath-tools in the cluster and its node, or None if no node has reported one."""
 
     def sightings(self, wwid: str) -> Sequence[Sighting]:
-        """How nodes see a LUN; nothing if none does."""
+        """Return the reports of all nodes that see the LUN."""
 
     def seen(self) -> Collection[str] | None:
-        """The WWIDs of all LUNs that nodes see; None if no node tells."""
+        """Return the WWIDs of all LUNs that any node sees, or None if no node has reported."""
 
     def maps_besides(self, wwids: Collection[str]) -> Mapping[str, Sequence[Sighting]]:
-        """The maps that nodes have of other LUNs than these, by WWID, and how they see them."""
+        """Return the reports, by WWID, of existing maps whose LUN is not in `wwids`."""
 
     def proxmox_storages(self) -> Mapping[str, Collection[str]]:
-        """The storages that Proxmox VE has on LUNs, by WWID; each by the name that it has there."""
+        """Return the names of the Proxmox VE storages on each LUN, by WWID."""
 
     def arrays(self) -> Sequence[Array]:
-        """The kinds of arrays that this node has, by name; nothing if its daemon has not told."""
+        """Return this node's array models, sorted by name. The result is empty until its multipathd has answered."""
 
     def array_of(self, wwid: str) -> Array | None:
-        """The array of a LUN; None if no LUN of its kind is here."""
+        """Return the array model of a LUN, or None if this node has no LUN of that model."""
 
     def in_effect(self, wwid: str) -> Mapping[str, str] | None:
-        """What the daemon of this node goes by for a LUN, keyword to value; None if the LUN is not here."""
+        """Return the values that this node's multipathd applies to a LUN, by keyword, or None if this node does not see the LUN."""
 
 
 class NoHosts:
-    """Nobody has told anything."""
+    """An empty source of host facts."""
 
     def oldest_tools(self) -> tuple[Version, str] | None:
         return None

@@ -1,7 +1,7 @@
-"""At which iSCSI portals root logs in for the configuration, and what an edit is told of that. Pure.
+"""The policy that decides which iSCSI portals a node may log in to as root, and the resulting problems for edits.
 
-Whoever answers at such a portal gives the host disks, and one with the WWID of a LUN becomes a path of that LUN's map. So an editor's word
-is not enough for one.
+The server behind a portal presents disks to the host, and a disk with the WWID of a LUN becomes a path of that LUN's map. An
+editor's change alone therefore does not authorize a portal.
 """
 
 import shlex
@@ -18,15 +18,16 @@ from store.document import STORAGE_PREFIX
 from store.errors import listed
 
 PORTAL_PREFIX = "cluster/portal/"
-"""Before a portal, the key of what an admin decided of it: the option `login`, yes or no. Only admins write below `cluster/`."""
+"""The key prefix for an admin's decision on a portal (the option `login`, yes or no). Only admins can write below `cluster/`."""
 _NAMED = 8
 
 
 @dataclass(frozen=True, slots=True)
 class Allowed:
-    """The portals that one node may log in at.
+    """The portals that one node may log in to.
 
-    `networks` are those of its own settings, and go before what admins `decided` of single portals; that goes before what it has `noted`.
+    In order of precedence: the `networks` in the node's own settings, the portals on which admins have `decided`, and the portals
+    that the node has `noted` from admins' edits or from before an upgrade.
     """
 
     networks: Collection[str] = ()
@@ -39,24 +40,25 @@ class Allowed:
 
 
 def login_portals(storages: Iterable[Storage]) -> frozenset[str]:
-    """The portals that these storages name with `login yes`."""
+    """Return the portals of the storages that have `login yes`."""
     targets = (target_of(storage) for storage in storages if storage.options.get("login") == "yes")
     return frozenset(portal for target in targets if target is not None for portal in target.portals)
 
 
 def how_to_allow(portals: Iterable[str]) -> str:
-    """The hint for portals that wait."""
+    """Return the hint for portals that await approval."""
     words = (f"'{portal}'" if portal.startswith("[") else portal for portal in sorted(portals))
     return f"if that is your array, on an admin node: `pathmesh storage allow {' '.join(words)}`"
 
 
 def waiting(before: Model, written: Iterable[Storage], members: Collection[str], allowed: Allowed, *, admin: bool) -> Iterator[Problem]:
-    """The portals of `written` storages that are not allowed, as far as the writing node can know.
+    """Report the portals of the `written` storages that are not allowed, as far as the writing node knows.
 
-    An admin's edit allows all that it names. So it is refused if it only carries along a portal that waits: nobody may have looked at that.
+    An admin's edit allows every portal that it names. It is therefore rejected if it merely carries over an unapproved portal,
+    which may never have been reviewed.
     """
     if not admin:
-        allowed = replace(allowed, networks=())  # its own say nothing of the other nodes
+        allowed = replace(allowed, networks=())  # this node's networks do not apply to the other nodes
     for storage in written:
         key, old = STORAGE_PREFIX + storage.id, before.storages.get(storage.id)
         portals = {portal for portal in login_portals([storage]) if storage.enabled and portal not in allowed}
@@ -75,15 +77,15 @@ def waiting(before: Model, written: Iterable[Storage], members: Collection[str],
 
 
 def left_behind(before: Model, after: Model, members: Collection[str]) -> Iterator[Problem]:
-    """The sessions and records that stay on hosts though no storage names their target and portal any more."""
-    named = {(target.name, portal) for target in map(target_of, after.storages.values()) if target for portal in target.portals}
+    """Report the sessions and open-iscsi records that remain on hosts although no storage uses their target and portal any more."""
+    in_use = {(target.name, portal) for target in map(target_of, after.storages.values()) if target for portal in target.portals}
     for storage in before.storages.values():
         target = target_of(storage)
-        if target is None or not (gone := [portal for portal in target.portals if (target.name, portal) not in named]):
+        if target is None or not (removed := [portal for portal in target.portals if (target.name, portal) not in in_use]):
             continue
         nodes = listed(sorted(node for node in members if storage.nodes is None or node in storage.nodes), _NAMED) or "its nodes"
-        message = f"storage {storage.id}: sessions and open-iscsi's records of {target.name} at {', '.join(gone)} stay on {nodes}"
-        command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", gone[0]])
+        message = f"storage {storage.id}: sessions and open-iscsi's records of {target.name} at {', '.join(removed)} stay on {nodes}"
+        command = shlex.join(["iscsiadm", "-m", "node", "-T", target.name, "-p", removed[0]])
         hint = f"on each node, once nothing uses their paths: `{command} --logout`, then `{command} -o delete`"
-        hint += ". Do the same for the other portals" if len(gone) > 1 else ""
+        hint += ". Do the same for the other portals" if len(removed) > 1 else ""
         yield Problem(SESSIONS_STAY, STORAGE_PREFIX + storage.id, message, "portals", hint, Severity.INFO)

@@ -1,8 +1,8 @@
-"""Which LUN a text names, by all that is known of the cluster's LUNs: how people call one is theirs to choose.
+"""Resolution of the many names by which a user may refer to a LUN.
 
-In this order: a section's own letters, an alias, a WWID that a node sees, what the text means as a notation of one of these, and last what
-hosts call their devices (`sdb`, `dm-3`, `/dev/mapper/mpatha`). Such a name is the asked node's; nothing is written by it where another
-node calls another LUN so.
+A text is tried as the exact WWID of a section, as an alias, as a WWID that a node sees, as another notation of these, and last as a
+host's device name (`sdb`, `dm-3`, `/dev/mapper/mpatha`). A device name is resolved on the node that was asked. It is rejected for
+writes if another node uses the same name for a different LUN.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -16,24 +16,29 @@ from store.document import WWID_PREFIX, Document
 from store.errors import UsageError, listed
 
 HostNames = Mapping[str, Mapping[str, str]]
-"""By node: what it calls its devices, and the WWID of the LUN behind each."""
+"""By node: its device names, each with the WWID of its LUN."""
 
 _OF_DEVICES = ("/dev/disk/by-id/dm-name-", "/dev/mapper/", "/dev/", "dm-name-")
 _NEAR = 2
-"""So many characters next to each other may differ between what is typed and what is meant."""
+"""The maximum number of adjacent characters that may differ in a typo."""
 
 
 class LunNames:
-    """The names of one moment. What costs time is asked for only when a text is nothing simpler."""
+    """A snapshot of the names of all LUNs. Expensive sources are queried only if the simpler lookups fail."""
 
     def __init__(
-        self, document: Document, aliases: Mapping[str, str], seen: Callable[[], Collection[str]], hosts: Callable[[], HostNames], here: str
+        self,
+        document: Document,
+        aliases: Mapping[str, str],
+        seen: Callable[[], Collection[str]],
+        hosts: Callable[[], HostNames],
+        local_node: str,
     ) -> None:
-        """`aliases` are those in force, to their WWIDs; `seen()` the WWIDs that nodes see; `here` is the node that is asked."""
+        """`aliases` maps the effective aliases to WWIDs, `get_visible()` returns the WWIDs that nodes see, and `local_node` is asked."""
         self._stored = {key.removeprefix(WWID_PREFIX): options for key, options in document.items() if key.startswith(WWID_PREFIX)}
         self._aliases = aliases
         self._ask_seen, self._ask_hosts = seen, hosts
-        self._here = here
+        self._here = local_node
 
     @cached_property
     def seen(self) -> Collection[str]:
@@ -46,87 +51,87 @@ class LunNames:
 
     @cached_property
     def _named(self) -> Mapping[str, list[str]]:
-        """The WWIDs of each alias, as the sections have them: edits that met may have given it twice."""
-        named: dict[str, list[str]] = {}
+        """The WWIDs of each stored alias. Concurrent edits may have given the same alias to several LUNs."""
+        wwids_by_alias: dict[str, list[str]] = {}
         for wwid, options in self._stored.items():
             if "alias" in options:
-                named.setdefault(options["alias"], []).append(wwid)
-        return named
+                wwids_by_alias.setdefault(options["alias"], []).append(wwid)
+        return wwids_by_alias
 
     def find(self, text: str, *, writing: bool = False) -> str | None:
-        """The WWID of the LUN that is stored or seen and that the text names; None if there is none.
+        """Return the WWID of the stored or visible LUN that `text` names, or None.
 
-        `writing`: UsageError `ambiguous-alias` or `ambiguous-name` for a name that more than one LUN has.
+        With `writing`, raise UsageError `ambiguous-alias` or `ambiguous-name` if several LUNs have the name.
         """
         words = _words(text)
         for word in words:
             if word in self._stored:
                 return word
         for word in words:
-            if writing and len(named := self._named.get(word, ())) > 1:
-                message = f"{shown(word)} is the alias of {' and '.join(named)}"
+            if writing and len(wwids := self._named.get(word, ())) > 1:
+                message = f"{shown(word)} is the alias of {' and '.join(wwids)}"
                 raise UsageError(message, code="ambiguous-alias", hint="name the LUN by its WWID")
             if word in self._aliases or word in self._named:
                 return self._aliases.get(word) or self._named[word][0]
         return self._by_notation(text, words) or self._by_host(words, writing=writing)
 
     def existing(self, text: str, *, writing: bool = False) -> str:
-        """The same, or what the text means where nobody knows such a LUN."""
-        found = self.find(text, writing=writing)
-        if found is None:
-            told = meaning(text)
-            found = told.wwids[0] if told.wwids and not told.fault else text
-        return found
+        """Return the result of `find` or, if no such LUN is known, the WWID that the text denotes."""
+        wwid = self.find(text, writing=writing)
+        if wwid is None:
+            parsed = meaning(text)
+            wwid = parsed.wwids[0] if parsed.wwids and not parsed.fault else text
+        return wwid
 
     def new(self, text: str) -> str:
-        """The WWID of a LUN that is to be allow-listed, known or not; UsageError `bad-wwid` if the text means none, or as in `find`.
+        """Return the WWID of a known or unknown LUN that is to be allow-listed.
 
-        One of an odd length is taken as it stands, as ever: that no node sees it, and why, is a warning
-        (`apply.config.checks.unseen_luns`).
+        Raise UsageError `bad-wwid` if the text denotes no WWID, or the errors of `find`. A WWID of unusual length is accepted
+        unchanged. `apply.config.checks.unseen_luns` then warns that no node sees it, and explains why.
         """
-        if (found := self.find(text, writing=True)) is not None:
-            return found
+        if (wwid := self.find(text, writing=True)) is not None:
+            return wwid
         try:
             return check_wwid(text) if odd_length(text) else read_wwid(text)
-        except UsageError as fault:
-            near = self._contained_in(text) or nearest(_words(text)[-1], self.seen)
-            raise UsageError(fault.message, code=fault.code, hint=f"did you mean {near}?" if near else fault.hint) from None
+        except UsageError as error:
+            similar = self._contained_in(text) or nearest(_words(text)[-1], self.seen)
+            raise UsageError(error.message, code=error.code, hint=f"did you mean {similar}?" if similar else error.hint) from None
 
     def key_in_document(self, key: str) -> str:
-        """The key of a section in a file, of a LUN by the WWID that its header means."""
+        """Normalize the key of a section in a file: a LUN's key gets the WWID that its header denotes."""
         return WWID_PREFIX + self.in_document(key.removeprefix(WWID_PREFIX)) if key.startswith(WWID_PREFIX) else key
 
     def in_document(self, text: str) -> str:
-        """The WWID that a section's header in a file means: no alias, and no host's name. One that means none stays as it is."""
+        """Return the WWID that a section header in a file denotes, or else `text`. Aliases and device names are not resolved."""
         if text in self._stored:
             return text
-        told = meaning(text)
-        if len(told.wwids) == 1 and not told.fault:
-            return told.wwids[0]
-        return self._by_notation(text, (text,)) or (text if told.fault or not told.wwids else told.wwids[0])
+        parsed = meaning(text)
+        if len(parsed.wwids) == 1 and not parsed.fault:
+            return parsed.wwids[0]
+        return self._by_notation(text, (text,)) or (text if parsed.fault or not parsed.wwids else parsed.wwids[0])
 
     def missing(self, text: str) -> UsageError:
-        """The refusal of a text that names no LUN of which there is anything to show, with what was probably meant."""
-        if (found := self.find(text)) is not None and found not in self._stored:
-            hint = f"`pathmesh lun scan` shows who sees it; `pathmesh lun add {found}` allows it"
-            return UsageError(f"LUN {found}: it is seen, but not allow-listed, and no node has a map of it", code="not-found", hint=hint)
+        """Return the `not-found` error for a text that names no LUN that can be shown, with a suggestion."""
+        if (wwid := self.find(text)) is not None and wwid not in self._stored:
+            hint = f"`pathmesh lun scan` shows who sees it; `pathmesh lun add {wwid}` allows it"
+            return UsageError(f"LUN {wwid}: it is seen, but not allow-listed, and no node has a map of it", code="not-found", hint=hint)
         if not clean(text):
             return UsageError("the name of the LUN is empty", code="not-found", hint="see `pathmesh lun ls`")
         return UsageError(f"LUN {text[:140]}: nobody sees it and it is not allow-listed", code="not-found", hint=self.hint(text))
 
     def hint(self, text: str) -> str:
-        """What somebody probably meant by a text that names no LUN."""
+        """Return a hint that suggests which LUN was intended by an unknown name."""
         word = _words(text)[-1]
-        told = meaning(text)
+        parsed = meaning(text)
         elsewhere = [f"on {node} that is {names[word]}" for node, names in sorted(self._hosts.items()) if word in names]
         if elsewhere:
             return listed(elsewhere, 4)
-        near = self._contained_in(text) or nearest(word, [*self._named, *self._stored, *self.seen])
-        if near is not None:
-            wwid = self._aliases.get(near)
-            return f"did you mean {near}{f' ({wwid})' if wwid else ''}?"
-        if told.fault:
-            return told.fault + (f": did you mean {' or '.join(told.instead)}?" if told.instead else "")
+        similar = self._contained_in(text) or nearest(word, [*self._named, *self._stored, *self.seen])
+        if similar is not None:
+            wwid = self._aliases.get(similar)
+            return f"did you mean {similar}{f' ({wwid})' if wwid else ''}?"
+        if parsed.fault:
+            return parsed.fault + (f": did you mean {' or '.join(parsed.instead)}?" if parsed.instead else "")
         return "see `pathmesh lun ls` and `pathmesh lun scan`"
 
     def _contained_in(self, text: str) -> str | None:
@@ -134,58 +139,58 @@ class LunNames:
         return WwidDigits(self.seen).contained_in(text) or WwidDigits(self._stored).contained_in(text)
 
     def _by_notation(self, text: str, words: Iterable[str]) -> str | None:
-        """The one known LUN that a text may mean; a section goes before what is only seen."""
+        """Return the only known LUN that the text can denote. A stored LUN takes precedence over one that is only visible."""
         candidates = dict.fromkeys((*words, *meaning(text).wwids))
-        for known in (self._stored, self.seen):
-            found = [wwid for wwid in candidates if wwid in known]
-            if found:
-                return found[0] if len(found) == 1 else None
+        for source in (self._stored, self.seen):
+            matches = [wwid for wwid in candidates if wwid in source]
+            if matches:
+                return matches[0] if len(matches) == 1 else None
         return None
 
     def _by_host(self, words: Iterable[str], *, writing: bool) -> str | None:
         for word in words:
-            found = self._hosts.get(self._here, {}).get(word)
-            if found is None:
+            local_wwid = self._hosts.get(self._here, {}).get(word)
+            if local_wwid is None:
                 continue
-            said = {node: names[word] for node, names in sorted(self._hosts.items()) if word in names}
-            if writing and len({*said.values()}) > 1:
-                told = listed([f"{wwid} on {node}" for node, wwid in said.items()], 8)
-                hint = f"name the LUN by its WWID: on {self._here}, which was asked, it is {found}"
-                raise UsageError(f"{shown(word)} is not the same LUN on all nodes: {told}", code="ambiguous-name", hint=hint)
-            return found
+            wwid_by_node = {node: names[word] for node, names in sorted(self._hosts.items()) if word in names}
+            if writing and len({*wwid_by_node.values()}) > 1:
+                details = listed([f"{wwid} on {node}" for node, wwid in wwid_by_node.items()], 8)
+                hint = f"name the LUN by its WWID: on {self._here}, which was asked, it is {local_wwid}"
+                raise UsageError(f"{shown(word)} is not the same LUN on all nodes: {details}", code="ambiguous-name", hint=hint)
+            return local_wwid
         return None
 
 
 def nearest(word: str, names: Iterable[str]) -> str | None:
-    """The name that a slip of the finger away from `word`: case, or a few characters in one place; None if there is none."""
-    small = word.casefold()
-    best = min(((_apart(small, name.casefold()), name) for name in names if name), default=None)
+    """Return the name that differs from `word` only by case or by a few adjacent characters, or None."""
+    folded = word.casefold()
+    best = min(((_apart(folded, name.casefold()), name) for name in names if name), default=None)
     return best[1] if best is not None and best[0] <= min(_NEAR, len(word) // 4) else None
 
 
 def _apart(one: str, other: str) -> int:
-    """How many characters, of the longer text, lie between the common beginning and the common end of two texts."""
-    most, least = max(len(one), len(other)), min(len(one), len(other))
-    if most - least > _NEAR:
-        return most
-    begin = _common(one, other, least)
-    return most - begin - _common(one[::-1], other[::-1], least - begin)
+    """Return how many characters of the longer text lie between the common prefix and the common suffix."""
+    longer, shorter = max(len(one), len(other)), min(len(one), len(other))
+    if longer - shorter > _NEAR:
+        return longer
+    prefix = _common(one, other, shorter)
+    return longer - prefix - _common(one[::-1], other[::-1], shorter - prefix)
 
 
 def _common(one: str, other: str, most: int) -> int:
-    """How many characters two texts have in common at their beginning, at most so many."""
-    least = 0
-    while least < most:
-        middle = (least + most + 1) // 2
+    """Return the length of the common prefix, up to `high`, by binary search."""
+    low = 0
+    while low < most:
+        middle = (low + most + 1) // 2
         if other.startswith(one[:middle]):
-            least = middle
+            low = middle
         else:
             most = middle - 1
-    return least
+    return low
 
 
 def _words(text: str) -> tuple[str, ...]:
-    """The text, without what stands around it, without the folder of devices before it, and as the disk of a partition; each once."""
+    """Return the distinct variants of a text: as is, without decoration, without a device directory, and without a partition suffix."""
     word = clean(text)
     bare = next((word.removeprefix(folder) for folder in _OF_DEVICES if word.startswith(folder)), word)
     return tuple(dict.fromkeys((text, word, bare, bare if bare == word else PARTITION.sub("", bare))))

@@ -1,8 +1,8 @@
-"""The typed meaning of a document: what is to be rendered and expected, and what is wrong with it.
+"""The typed model of a configuration document: the settings to render, the expectations for health, and the document's problems.
 
-Every node builds the same model from the same document. Edits that met can make a document that no single edit would have
-made (two LUNs with one alias, a storage whose base is gone): what cannot hold is then left out by rules that depend on the
-document and the order of its edits alone, and becomes a problem; everything else applies.
+Every node builds the same model from the same document. Concurrent edits can produce a document that no single edit could, such as
+two LUNs with one alias or a storage whose base was removed. The conflicting parts are then omitted and reported as problems, and
+everything else applies. The rules for this depend only on the document and the order of its edits.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -27,12 +27,12 @@ from store.replica.feature_level import FIRST
 ExpectedPaths = int | Literal["auto", "none"]
 Order = Mapping[str, tuple[int, bytes]]
 _FIRST = (-1, b"")
-_MAP_TYPES = frozenset(scope for scope, known in STORAGES.items() if known.offers_maps)
+_MAP_TYPES = frozenset(scope for scope, info in STORAGES.items() if info.offers_maps)
 
 
 @dataclass(frozen=True)
 class OwnDefaults:
-    """The options of `defaults` that are not rendered."""
+    """The options of `defaults` that only Pathmesh interprets and that are not rendered."""
 
     min_paths: int = 2
     expected_paths: ExpectedPaths = "auto"
@@ -44,24 +44,24 @@ class OwnDefaults:
 
 @dataclass(frozen=True)
 class Lun:
-    """One LUN. `options` is what multipath.conf takes for it but the alias: keyword to value."""
+    """One LUN. `options` contains its multipath.conf values by keyword, except for the alias."""
 
     wwid: str
     alias: str | None = None
     enabled: bool = True
     options: Mapping[str, str] = field(default_factory=dict)
     nodes: frozenset[str] | None = None
-    """Set by hand instead of being derived from storages."""
+    """Set manually instead of being derived from storages."""
     expected_paths: ExpectedPaths = "auto"
-    """auto = as `defaults` say."""
+    """auto = inherited from `defaults`."""
     min_paths: int | None = None
-    """None = as `defaults` say."""
+    """None = inherited from `defaults`."""
     comment: str = ""
 
 
 @dataclass(frozen=True)
 class Storage:
-    """One storage, its options in canonical form; of a type that is not known here, as they are."""
+    """One storage. Its options are in canonical form, or verbatim if this version does not know its type."""
 
     id: str
     type: str
@@ -69,7 +69,7 @@ class Storage:
     nodes: frozenset[str] | None = None
     """None = all members."""
     base: tuple[str, str] | None = None
-    """Storage id and volume that it stands on."""
+    """The storage ID and the volume that this storage depends on."""
     wwids: frozenset[str] | None = None
     """The LUNs of a storage whose volumes are maps; None = all."""
     options: Mapping[str, str] = field(default_factory=dict)
@@ -80,29 +80,29 @@ class Storage:
         return self.type in _MAP_TYPES or (self.type == Scope.ISCSI and self.options.get("multipath") == "1")
 
     def exposes(self, wwid: str) -> bool:
-        """Whether this is a storage whose volumes are maps, and that LUN is one of them."""
+        """Return whether this storage's volumes are maps and the LUN is one of them."""
         return self.offers_maps and (self.wwids is None or wwid in self.wwids)
 
 
 @dataclass(frozen=True)
 class Model:
-    """What a document means. `defaults` is keyword to value as multipath.conf takes them."""
+    """The interpretation of a document. `defaults` contains multipath.conf values by keyword."""
 
     defaults: Mapping[str, str] = field(default_factory=dict)
     settings: OwnDefaults = field(default_factory=OwnDefaults)
     luns: Mapping[str, Lun] = field(default_factory=dict)
     storages: Mapping[str, Storage] = field(default_factory=dict)
     overrides: str = ""
-    """The overrides' text; "" if there is none or it has errors."""
+    """The text of the overrides, or "" if there is none or it has errors."""
     overrides_faulty: bool = False
-    """The text has errors: each host keeps the overrides that it has."""
+    """Whether the text has errors. If so, each host keeps its current overrides."""
     problems: tuple[Problem, ...] = ()
     empty: bool = True
-    """The document asks nothing of a host: no defaults, no enabled LUN, no overrides (storages do not count)."""
+    """Whether the document requires nothing of a host: it has no defaults, enabled LUN or overrides. Storages do not count."""
     by_order: bool = False
-    """The order of the edits may have had a say in it: another order of the same document may give another model."""
+    """Whether the same document with another order of edits may produce a different model."""
     level: int = FIRST
-    """The cluster's feature level, by which it is rendered."""
+    """The cluster's feature level, which determines how the model is rendered."""
 
     @cached_property
     def enabled(self) -> frozenset[str]:
@@ -110,17 +110,17 @@ class Model:
         return frozenset([wwid for wwid, lun in self.luns.items() if lun.enabled])
 
     def name_of(self, wwid: str) -> str:
-        """A LUN for people: its alias, if it has one, and its WWID."""
+        """Return the display name of a LUN: its alias, if it has one, and its WWID."""
         lun = self.luns.get(wwid)
         return f"{lun.alias} ({wwid})" if lun is not None and lun.alias else wwid
 
 
 def build(document: Document, order: Order, level: int = FIRST, settled: Mapping[str, Lun] | None = None) -> Model:
-    """The model of a document; never raises.
+    """Build the model of a document. This never raises.
 
-    `order` is (lamport, actor) of each key's value and decides which of two equal aliases stays: the one with the smaller
-    order. A key that is not in it comes first. `level` is the cluster's feature level. `settled` are further LUNs, by WWID, that
-    are known to have no problem in this document and to compete with none for a name.
+    `order` gives the (Lamport time, actor) of each key's value. Of two LUNs with the same alias, the one with the smaller order
+    keeps it. A key that is not in `order` sorts first. `level` is the cluster's feature level. `reusable` contains further LUNs, by
+    WWID, that are known to have no problem and no name clash in this document.
     """
     problems: list[Problem] = []
     sections: dict[str, dict[str, str]] = {}
@@ -139,15 +139,15 @@ def build(document: Document, order: Order, level: int = FIRST, settled: Mapping
     storages = _without_broken_bases(storages, problems)
     problems += _references(storages, luns)
     text = document.get(OVERRIDES, {}).get("text", "")
-    faults = [problem for problem in overrides_text.check(text) if problem.severity is Severity.ERROR] if text else []
-    problems += faults or overrides_text.check_new(text, Severity.WARNING)
+    errors = [problem for problem in overrides_text.check(text) if problem.severity is Severity.ERROR] if text else []
+    problems += errors or overrides_text.check_new(text, Severity.WARNING)
     return Model(
         defaults=_rendered(Scope.DEFAULTS, sections.get(DEFAULTS, {})),
         settings=_settings(sections.get(DEFAULTS, {})),
         luns=luns,
         storages=storages,
-        overrides="" if faults else text,
-        overrides_faulty=bool(faults),
+        overrides="" if errors else text,
+        overrides_faulty=bool(errors),
         problems=tuple(problems),
         empty=DEFAULTS not in document and not text and not any(lun.enabled for lun in luns.values()),
         by_order=by_order,
@@ -156,7 +156,7 @@ def build(document: Document, order: Order, level: int = FIRST, settled: Mapping
 
 
 def _scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
-    """The scope of a section; None, with a problem, for one that has no meaning here."""
+    """Return the scope of a section. For a section that this version cannot interpret, add a problem and return None."""
     if key == DEFAULTS:
         return Scope.DEFAULTS
     if key.startswith(WWID_PREFIX):
@@ -176,63 +176,63 @@ def _scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
 def _storage_scope(key: str, options: Options, problems: list[Problem]) -> Scope | None:
     name, kind = key.removeprefix(STORAGE_PREFIX), options.get("type", "")
     if not STORAGE_ID.fullmatch(name):
-        what = "is too short for" if len(name) < 2 else "cannot be"
-        message = f"{name!r} {what} a storage id: 2 or more letters, digits and . _ -, beginning with a letter, ending with none of . _ -"
+        verb = "is too short for" if len(name) < 2 else "cannot be"
+        message = f"{name!r} {verb} a storage id: 2 or more letters, digits and . _ -, beginning with a letter, ending with none of . _ -"
         problems.append(Problem("bad-storage-id", key, message))
         return None
     scope = storage_scope(kind)
     if scope is None:
-        known = f"types are {', '.join(STORAGE_TYPES)}; a stored entry that a newer version wrote is kept as it is"
+        hint = f"types are {', '.join(STORAGE_TYPES)}; a stored entry that a newer version wrote is kept as it is"
         message = f"this version knows no storage type {kind!r}"
-        problems.append(Problem("unknown-storage-type", key, message, "type", known, Severity.WARNING))
+        problems.append(Problem("unknown-storage-type", key, message, "type", hint, Severity.WARNING))
     return scope
 
 
 def _is_opaque_storage(key: str, options: Options) -> bool:
-    """A storage of a newer version's type: it still counts as a user of what it stands on."""
-    known = storage_scope(options.get("type", "")) is not None
-    return key.startswith(STORAGE_PREFIX) and not known and bool(STORAGE_ID.fullmatch(key.removeprefix(STORAGE_PREFIX)))
+    """Return whether the section is a storage of a newer version's type. Such a storage still counts as a user of its base."""
+    is_known_type = storage_scope(options.get("type", "")) is not None
+    return key.startswith(STORAGE_PREFIX) and not is_known_type and bool(STORAGE_ID.fullmatch(key.removeprefix(STORAGE_PREFIX)))
 
 
 def _checked(key: str, scope: Scope, options: Options, problems: list[Problem]) -> dict[str, str]:
-    """The options of a section that are good, in canonical form."""
-    good: dict[str, str] = {}
+    """Return the valid options of a section in canonical form, and add a problem for each invalid or missing one."""
+    valid: dict[str, str] = {}
     for name in sorted(options):
         if name == "type" and key.startswith(STORAGE_PREFIX):
-            good[name] = options[name]
+            valid[name] = options[name]
             continue
         try:
-            good[name] = check(scope, name, options[name])
+            valid[name] = check(scope, name, options[name])
             if name not in TABLES[scope]:
                 raise UsageError(f"{name!r} is written {name.replace('_', '-')!r}", code="unknown-option")
         except UsageError as error:
-            good.pop(name, None)
+            valid.pop(name, None)
             severity = Severity.WARNING if error.code == "unknown-option" else Severity.ERROR
             problems.append(Problem(error.code, key, f"{_title(key)}: {error.message}", name, error.hint, severity))
     for option in TABLES[scope].values():
         if option.required and option.name not in options:
             problems.append(Problem("missing-option", key, f"{_title(key)}: {option.name} is missing", option.name, option.note))
-    return good
+    return valid
 
 
 def _luns(sections: Mapping[str, dict[str, str]], order: Order, problems: list[Problem]) -> tuple[dict[str, Lun], bool]:
-    """The LUNs by WWID, and whether there were any that cannot be together.
+    """Return the LUNs by WWID, and whether any of them clashed over a name.
 
-    Of those an enabled one stays before a disabled one, then the earlier one.
+    In a clash, an enabled LUN takes precedence over a disabled one, and otherwise the earlier one wins.
     """
-    before = len(problems)
+    problem_count = len(problems)
     keys = [key for key in sections if key.startswith(WWID_PREFIX)]
     keys.sort(key=lambda key: ("disable" in sections[key], order.get(key, _FIRST), key))
-    kept = _distinct_wwids(keys, problems)
-    _drop_bad_aliases(kept, sections, problems)
-    by_order = len(problems) > before
+    distinct = _distinct_wwids(keys, problems)
+    _drop_bad_aliases(distinct, sections, problems)
+    by_order = len(problems) > problem_count
     defaults = sections.get(DEFAULTS, {})
     dropped = check_section(DEFAULTS, defaults, {})
     problems += dropped
     for problem in dropped:
         defaults.pop(problem.option, None)
     luns: dict[str, Lun] = {}
-    for key in sorted(kept):
+    for key in sorted(distinct):
         options = sections[key]
         dropped = check_section(key, options, defaults)
         problems += dropped
@@ -244,22 +244,22 @@ def _luns(sections: Mapping[str, dict[str, str]], order: Order, problems: list[P
 
 
 def _distinct_wwids(keys: list[str], problems: list[Problem]) -> list[str]:
-    """Without those that differ from an earlier one by case only: one of the two is a mistake, and nobody can tell which."""
-    seen: dict[str, str] = {}
-    kept = []
+    """Drop the keys that differ from an earlier one only by case. One of the two is a mistake, but it is unknown which."""
+    first_by_lowercase: dict[str, str] = {}
+    distinct = []
     for key in keys:
-        other = seen.setdefault(key.lower(), key)
+        other = first_by_lowercase.setdefault(key.lower(), key)
         if other == key:
-            kept.append(key)
+            distinct.append(key)
             continue
         message = f"{_title(key)} differs from {_title(other)} by upper and lower case only"
         problems.append(Problem("wwid-case", key, message, hint="remove the one that no node sees"))
-    return kept
+    return distinct
 
 
 def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], problems: list[Problem]) -> None:
     wwids = {key.removeprefix(WWID_PREFIX) for key in keys}
-    taken: dict[str, str] = {}
+    owners: dict[str, str] = {}
     for key in keys:
         alias = sections[key].get("alias")
         if alias is None:
@@ -268,8 +268,8 @@ def _drop_bad_aliases(keys: list[str], sections: Mapping[str, dict[str, str]], p
             message = f"{_title(key)}: alias {alias!r} is the WWID of another LUN"
             problems.append(Problem("alias-is-wwid", key, message, "alias", "choose another name"))
             del sections[key]["alias"]
-        elif taken.setdefault(alias, key) != key:
-            message = f"{_title(key)}: alias {alias!r} belongs to {_title(taken[alias])} already"
+        elif owners.setdefault(alias, key) != key:
+            message = f"{_title(key)}: alias {alias!r} belongs to {_title(owners[alias])} already"
             problems.append(Problem("duplicate-alias", key, message, "alias", "choose another name"))
             del sections[key]["alias"]
 
@@ -290,12 +290,12 @@ def _lun(key: str, options: Mapping[str, str]) -> Lun:
 
 
 def _settings(options: Mapping[str, str]) -> OwnDefaults:
-    plain = OwnDefaults()
+    builtin = OwnDefaults()
     return OwnDefaults(
-        min_paths=int(options.get("min-paths", plain.min_paths)),
+        min_paths=int(options.get("min-paths", builtin.min_paths)),
         expected_paths=_expected_paths(options.get("expected-paths", "auto")),
-        learn_window_seconds=int(options.get("learn-window", plain.learn_window_seconds)),
-        forget_after_days=int(options.get("forget-after", plain.forget_after_days)),
+        learn_window_seconds=int(options.get("learn-window", builtin.learn_window_seconds)),
+        forget_after_days=int(options.get("forget-after", builtin.forget_after_days)),
         comment=options.get("comment", ""),
     )
 
@@ -306,10 +306,10 @@ def _expected_paths(value: str) -> ExpectedPaths:
 
 
 def _rendered(scope: Scope, options: Mapping[str, str]) -> dict[str, str]:
-    """What goes into multipath.conf: keyword to the value it takes."""
+    """Return the options that are written to multipath.conf, as values by keyword."""
     table = TABLES[scope]
-    chosen = [(table[name], value) for name, value in sorted(options.items()) if name in table]
-    return {option.keyword: tool_value(option, value) for option, value in chosen if option.rendered}
+    selected = [(table[name], value) for name, value in sorted(options.items()) if name in table]
+    return {option.keyword: tool_value(option, value) for option, value in selected if option.rendered}
 
 
 def _names(value: str | None) -> frozenset[str] | None:
@@ -330,37 +330,37 @@ def _storage(key: str, options: Mapping[str, str]) -> Storage:
 
 
 def _without_broken_bases(storages: Mapping[str, Storage], problems: list[Problem]) -> dict[str, Storage]:
-    """The storages; whose base is not there or goes in a circle, has none."""
+    """Return the storages, with the base removed from each whose base is missing or circular."""
     result: dict[str, Storage] = {}
     for storage in storages.values():
-        why = "" if storage.base is None else _base_fault(storage, storages)
-        if why:
+        error = "" if storage.base is None else _base_fault(storage, storages)
+        if error:
             key = STORAGE_PREFIX + storage.id
-            problems.append(Problem("broken-base", key, f"storage {storage.id}: {why}", "base"))
+            problems.append(Problem("broken-base", key, f"storage {storage.id}: {error}", "base"))
             storage = Storage(storage.id, storage.type, storage.enabled, storage.nodes, None, storage.wwids, storage.options)
         result[storage.id] = storage
     return result
 
 
 def _base_fault(storage: Storage, storages: Mapping[str, Storage]) -> str:
-    seen = {storage.id}
+    visited = {storage.id}
     current = storage
     while current.base is not None:
         base = storages.get(current.base[0])
         if base is None:
-            # Whoever stands right on the gap has the fault; those above it are told by it.
+            # Only the storage directly on the missing base gets the error. That error also covers the storages above it.
             return f"its base {current.base[0]!r} does not exist" if current is storage else ""
         if base.id == storage.id:
             return "it stands on itself through its base"
-        if base.id in seen:
+        if base.id in visited:
             return ""
-        seen.add(base.id)
+        visited.add(base.id)
         current = base
     return ""
 
 
 def _references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Iterator[Problem]:
-    """Warnings about what storages name."""
+    """Yield warnings about the LUNs and bases that storages refer to."""
     for storage in storages.values():
         if not storage.enabled:
             continue
@@ -381,8 +381,8 @@ def _references(storages: Mapping[str, Storage], luns: Mapping[str, Lun]) -> Ite
             state = "disabled" if volume in luns else "not configured"
             yield warn("unknown-wwid", f"the LUN {volume} under it is {state}", "base")
         if base.nodes is not None and (storage.nodes is None or not storage.nodes <= base.nodes):
-            beyond = "all nodes" if storage.nodes is None else ", ".join(sorted(storage.nodes - base.nodes))
-            yield warn("base-not-on-node", f"it is on {beyond}, its base {base.id!r} is not", "nodes")
+            extra_nodes = "all nodes" if storage.nodes is None else ", ".join(sorted(storage.nodes - base.nodes))
+            yield warn("base-not-on-node", f"it is on {extra_nodes}, its base {base.id!r} is not", "nodes")
 
 
 def _warning(key: str, title: str) -> Callable[[str, str, str], Problem]:
@@ -390,7 +390,7 @@ def _warning(key: str, title: str) -> Callable[[str, str, str], Problem]:
 
 
 def _title(key: str) -> str:
-    """How a section is called in messages."""
+    """Return the name of a section for messages."""
     if key.startswith(WWID_PREFIX):
         return f"LUN {key.removeprefix(WWID_PREFIX)}"
     if key.startswith(STORAGE_PREFIX):

@@ -1,7 +1,7 @@
-"""Options that need or exclude each other within one section.
+"""Checks for options that require or exclude each other within one section.
 
-multipathd takes such combinations and then does without one of the options, or without what they were for; so an edit that
-makes one is refused, and where edits met to make one, the option named in the problem is left out.
+multipathd accepts such combinations and then ignores one of the options or defeats their purpose. An edit that creates one is
+therefore rejected. If concurrent edits create one, the option named in the problem is omitted.
 """
 
 from collections.abc import Iterator, Mapping
@@ -18,17 +18,17 @@ MARGINAL = (
 )
 SAN_PATH_ERR = ("san-path-err-threshold", "san-path-err-forget-rate", "san-path-err-recovery-time")
 _COMBINED = frozenset({"prio", "prio-args", *MARGINAL, *SAN_PATH_ERR})
-"""The options of a LUN that a problem can name."""
+"""The options of a LUN that can be part of a conflict."""
 PRIO_NEEDS_ARGS = frozenset({"weightedpath", "path_latency", "datacore", "iet"})
 DEV_LOSS_WITHOUT_FAST_FAIL = 600
-"""The longest dev_loss_tmo (seconds) that the kernel takes while fast_io_fail_tmo is off."""
+"""The longest dev_loss_tmo, in seconds, that the kernel accepts while fast_io_fail_tmo is off."""
 DEFAULT_POLLING_INTERVAL = 5
 
 
 def check_section(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> list[Problem]:
-    """What cannot stand together in a section's good options; each problem names one option to leave out.
+    """Return the conflicts among a section's valid options. Each problem names one option to omit.
 
-    `defaults` are the options that hold where a LUN says nothing (empty for `defaults` itself).
+    `defaults` are the options that a LUN inherits. They are empty for the `defaults` section itself.
     """
     if key != DEFAULTS and _COMBINED.isdisjoint(options):
         return []
@@ -39,7 +39,7 @@ def check_section(key: str, options: Mapping[str, str], defaults: Mapping[str, s
 
 
 def switched_on(options: Mapping[str, str], names: tuple[str, ...]) -> list[str]:
-    """Which of some no-or-number options have a number."""
+    """Return those of the named "no or number" options that are set to a number."""
     return [name for name in names if options.get(name, "no") != "no"]
 
 
@@ -61,19 +61,21 @@ def _prio(key: str, options: Mapping[str, str]) -> Iterator[Problem]:
 
 def _path_errors(key: str, options: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
     effective = {**defaults, **options}
-    mine = [name for name in MARGINAL if name in options]
-    lacking = [name for name in MARGINAL if name not in effective]
-    if mine and lacking and switched_on(effective, MARGINAL):
-        message = f"{', '.join(lacking)} missing: the marginal-path options work only all four together"
-        yield from _each("marginal-path-incomplete", key, mine, message)
-        mine = []
-    old = switched_on(options, SAN_PATH_ERR)
-    if switched_on(options, tuple(mine)) and old:
-        yield from _each("marginal-path-excludes", key, old, "san-path-err and marginal-path options are both set, and exclude each other")
-        old = []
+    marginal = [name for name in MARGINAL if name in options]
+    missing = [name for name in MARGINAL if name not in effective]
+    if marginal and missing and switched_on(effective, MARGINAL):
+        message = f"{', '.join(missing)} missing: the marginal-path options work only all four together"
+        yield from _each("marginal-path-incomplete", key, marginal, message)
+        marginal = []
+    legacy = switched_on(options, SAN_PATH_ERR)
+    if switched_on(options, tuple(marginal)) and legacy:
+        yield from _each(
+            "marginal-path-excludes", key, legacy, "san-path-err and marginal-path options are both set, and exclude each other"
+        )
+        legacy = []
     if effective.get("marginal-pathgroups") == "fpin":
         message = "marginal-pathgroups is fpin, which excludes the marginal-path and san-path-err options"
-        yield from _each("marginal-path-excludes", key, [*switched_on(options, tuple(mine)), *old], message)
+        yield from _each("marginal-path-excludes", key, [*switched_on(options, tuple(marginal)), *legacy], message)
 
 
 def _polling(options: Mapping[str, str]) -> Iterator[Problem]:
@@ -94,9 +96,9 @@ def _timeouts(options: Mapping[str, str]) -> Iterator[Problem]:
 
 
 def timeouts_fault(options: Mapping[str, str]) -> str:
-    """Why I/O to a lost port does not fail early with these options of multipath.conf; "" if it does, or is not meant to.
+    """Return why these multipath.conf options prevent fast I/O failure on a lost port, or "" if it works or is off on purpose.
 
-    multipathd switches it off where it would not come before the port's devices are gone, also if both are to come at the same time.
+    multipathd disables fast I/O failure unless it would occur strictly before the port's devices are removed.
     """
     loss, fail = options.get("dev_loss_tmo", "infinity"), options.get("fast_io_fail_tmo", "5")
     if not (loss.isdecimal() and fail.isdecimal()) or int(fail) < int(loss):

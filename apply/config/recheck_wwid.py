@@ -74,4 +74,4 @@ def _sets_keyword(text: str) -> bool:
     values = (
         child.value for section in read(text).sections("defaults", "overrides") for child in section.children if child.keyword == KEYWORD
     )
-    return any(same_value(KEYWORD, valid, value) for value in values for valid in ("yes", "no"))
+    return any(same_value(KEYWORD, valid_value, value) for value in values for valid_value in ("yes", "no"))

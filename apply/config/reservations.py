@@ -1,4 +1,4 @@
-"""Keys of SCSI persistent reservations: each node needs its own, and the configuration is the same on all."""
+"""Checks for SCSI persistent reservation keys. Each node needs its own key, but the configuration is the same on all nodes."""
 
 from collections.abc import Iterator
 
@@ -17,18 +17,18 @@ _FROM_EACH_NODE = (None, "file")
 
 
 def keyed_luns(model: Model) -> list[str]:
-    """The names of the LUNs whose sections hold a key."""
+    """Return the names of the LUNs whose sections contain a reservation key."""
     return [lun.alias or lun.wwid for lun in model.luns.values() if lun.options.get("reservation_key") not in _FROM_EACH_NODE]
 
 
 def shared_keys(model: Model) -> Iterator[Problem]:
-    """Whether a key is stored that all nodes have then. It stays as it is: maps may be registered with it."""
+    """Warn about a stored key, which all nodes would share. The key stays in effect because maps may be registered with it."""
     keyed = keyed_luns(model)
     sections = (model.defaults, read(model.overrides).merged("defaults"))
-    for_all = any(section.get("reservation_key") not in _FROM_EACH_NODE for section in sections)
-    if keyed or for_all:
-        where = "defaults" if for_all else f"LUN {listed(keyed, 5)}"
-        key = DEFAULTS if for_all else WWID_PREFIX + next(w for w, lun in model.luns.items() if (lun.alias or w) == keyed[0])
+    in_defaults = any(section.get("reservation_key") not in _FROM_EACH_NODE for section in sections)
+    if keyed or in_defaults:
+        where = "defaults" if in_defaults else f"LUN {listed(keyed, 5)}"
+        key = DEFAULTS if in_defaults else WWID_PREFIX + next(w for w, lun in model.luns.items() if (lun.alias or w) == keyed[0])
         message = f"{where}: reservation-key is the same on all nodes, so who fences one of them takes the LUN from all"
-        hint = KEY_PER_NODE if for_all else advice(SHARED_KEY, LUN=keyed[0], MAP=keyed[0])
+        hint = KEY_PER_NODE if in_defaults else advice(SHARED_KEY, LUN=keyed[0], MAP=keyed[0])
         yield Problem(SHARED_KEY, key, message, "reservation-key", hint, Severity.WARNING)

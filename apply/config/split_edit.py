@@ -1,8 +1,9 @@
-"""In which parts an edit goes that is too large for one: each is a valid configuration by itself.
+"""Splitting of an oversized edit into parts, each of which leaves a valid configuration.
 
-What is added and changed comes first, and what is removed last: whoever has the first parts only lacks nothing that it had. Some changes
-wait for others (a name that another LUN gives up, a storage that another one stands on), and some go only together, such as two LUNs that
-swap their names. A removal that frees a name goes with whoever takes it.
+Additions and modifications come first and removals last, so a node that has only the first parts has lost nothing. The changes are
+sorted topologically, because some depend on others: a LUN needs a name that another LUN gives up, or a storage needs its base.
+Changes in a dependency cycle, such as two LUNs that swap names, form one indivisible unit. A removal that frees a name is in the
+same unit as the change that uses the name.
 """
 
 from collections import deque
@@ -19,32 +20,32 @@ from store.limits import limit
 from store.section_config import write
 
 _REMOVALS = 4
-"""The first place of a removal, behind those of all changes."""
+"""The lowest rank of a removal, which is above the ranks of all other changes."""
 _encode = msgspec.msgpack.Encoder().encode
 
 
 class Indivisible(UsageError):
-    """Changes that go only together are too large for one edit."""
+    """Changes that must be made together are too large for one edit."""
 
     def __init__(self, keys: Iterable[str], size: int, most: int) -> None:
         first, count = min(keys), len({*keys})
-        what = first if count == 1 else f"{first} and {count - 1} more entries that can only change together"
+        subject = first if count == 1 else f"{first} and {count - 1} more entries that can only change together"
         super().__init__(
-            f"{what}: {size:,} bytes; at most {most:,} are taken in one edit",
+            f"{subject}: {size:,} bytes; at most {most:,} are taken in one edit",
             code="edit-too-large",
             hint="make it in several steps, each valid by itself: LUNs that pass their names on get other names first",
         )
 
 
 def edit_bytes(changes: Changes) -> int:
-    """What the changes take of an edit."""
+    """Return the encoded size of the changes in an edit."""
     return sum(_bytes(key, value) for key, value in changes.items())
 
 
 def in_parts(before: Document, changes: Changes, most: int) -> list[Changes]:
-    """The changes in their order, as edits of at most `most` bytes; a single one if they fit. Raises Indivisible.
+    """Split the changes into ordered edits of at most `max_bytes` each, or one edit if they fit. Raise IndivisibleEditError if they cannot.
 
-    Bounds of the whole configuration hold after every part: where there is no room for what is added, something goes first.
+    The limits on the whole configuration are met after every part. If there is no room for an addition, a removal is made first.
     """
     if edit_bytes(changes) <= most and len(changes) <= limit("edit_keys"):
         return [changes]
@@ -69,57 +70,57 @@ class _Unit:
     keys: list[str]
     bytes: int
     luns: int
-    """How many more there are then."""
+    """The change in the number of LUNs."""
     text: int
-    """By how many bytes the configuration grows."""
+    """The growth of the configuration text, in bytes."""
     needs: set[str] = field(default_factory=set)
-    """Keys that must have changed before."""
+    """The keys that must change first."""
 
     @property
     def removes(self) -> bool:
-        """Whether nothing of it stays."""
+        """Whether the unit consists of removals only."""
         return self.rank[0] >= _REMOVALS
 
 
 def _ordered(before: Document, changes: Changes) -> Iterator[_Unit]:
-    """The units in an order in which each finds what it needs."""
+    """Yield the units in an order that satisfies their dependencies."""
     units = sorted(_units(before, changes), key=lambda unit: unit.rank)
-    of = {key: unit for unit in units for key in unit.keys}
-    waiting = {id(unit): {id(of[key]) for key in unit.needs} - {id(unit)} for unit in units}
-    waited: dict[int, list[_Unit]] = {}
+    unit_by_key = {key: unit for unit in units for key in unit.keys}
+    waiting = {id(unit): {id(unit_by_key[key]) for key in unit.needs} - {id(unit)} for unit in units}
+    dependents: dict[int, list[_Unit]] = {}
     for unit in units:
         for needed in waiting[id(unit)]:
-            waited.setdefault(needed, []).append(unit)
-    left = {id(unit): unit for unit in units}
-    room, ready = _Room(before), _Ready([unit for unit in units if not unit.removes and not waiting[id(unit)]], left)
-    changing, removing = (_Row([unit for unit in units if unit.removes is removes], left) for removes in (False, True))
-    while left:
-        first = ready.next(room)
-        if first is None:  # there is no room, or the rest of the changes wait for each other; or there are none left
+            dependents.setdefault(needed, []).append(unit)
+    pending = {id(unit): unit for unit in units}
+    budget, ready = _Room(before), _Ready([unit for unit in units if not unit.removes and not waiting[id(unit)]], pending)
+    changing, removing = (_Row([unit for unit in units if unit.removes is removes], pending) for removes in (False, True))
+    while pending:
+        first = ready.next(budget)
+        if first is None:  # no unit fits, the remaining changes depend on each other, or only removals remain
             first = (removing.first() if ready.waits or not changing.first() else None) or ready.next() or changing.first()
         assert first is not None, "something is left"
-        members = _with_needs(first, left, waiting)
+        members = _with_needs(first, pending, waiting)
         for unit in members:
-            del left[id(unit)]
+            del pending[id(unit)]
         for unit in members:
-            for other in waited.get(id(unit), ()):
+            for other in dependents.get(id(unit), ()):
                 waiting[id(other)].discard(id(unit))
-                if id(other) in left and not waiting[id(other)] and not other.removes:
+                if id(other) in pending and not waiting[id(other)] and not other.removes:
                     ready.add(other)
-        whole = _joined(members)
-        room.take(whole)
-        yield whole
+        merged = _joined(members)
+        budget.take(merged)
+        yield merged
 
 
 def _with_needs(first: _Unit, left: Mapping[int, _Unit], waiting: Mapping[int, set[int]]) -> list[_Unit]:
-    """A unit with all that it still waits for, directly or not."""
-    found, looked = {id(first): first}, [first]
-    while looked:
-        for other in waiting[id(looked.pop())]:
-            if other not in found:
-                found[other] = left[other]
-                looked.append(left[other])
-    return [*found.values()]
+    """Return a unit together with all its pending direct and indirect dependencies."""
+    closure, stack = {id(first): first}, [first]
+    while stack:
+        for other in waiting[id(stack.pop())]:
+            if other not in closure:
+                closure[other] = left[other]
+                stack.append(left[other])
+    return [*closure.values()]
 
 
 def _joined(members: list[_Unit]) -> _Unit:
@@ -135,41 +136,41 @@ def _joined(members: list[_Unit]) -> _Unit:
 
 
 class _Row:
-    """Units in their order, without those that are gone."""
+    """An ordered queue of units that skips those already emitted."""
 
     def __init__(self, units: Iterable[_Unit], left: Mapping[int, _Unit]) -> None:
         self._units, self._left = deque(units), left
 
     def first(self) -> _Unit | None:
-        """The first of them that is still to come."""
+        """Return the first pending unit, or None."""
         while self._units and id(self._units[0]) not in self._left:
             self._units.popleft()
         return self._units[0] if self._units else None
 
 
 class _Room:
-    """How far the configuration is from its bounds. One that is beyond them already may not grow."""
+    """The room left under the configuration's limits. A configuration that already exceeds a limit may not grow."""
 
     def __init__(self, before: Document) -> None:
         self._luns = sum(key.startswith(WWID_PREFIX) for key in before)
         self._text = sum(_text_bytes(key, options) for key, options in before.items())
 
     def has(self, unit: _Unit) -> bool:
-        """Whether the unit may come now."""
+        """Return whether the unit fits now."""
         luns = unit.luns <= 0 or self._luns + unit.luns <= limit("wwid_sections")
         return luns and (unit.text <= 0 or self._text + unit.text <= limit("config_bytes"))
 
     def take(self, unit: _Unit) -> None:
-        """It comes."""
+        """Account for an emitted unit."""
         self._luns += unit.luns
         self._text += unit.text
 
 
 class _Ready:
-    """The changes that wait for nothing, the first ones first: those that add LUNs, those that else add text, and those that do neither."""
+    """The changes without pending dependencies, in three heaps by rank: those that add LUNs, those that only add text, and the rest."""
 
     def __init__(self, units: Iterable[_Unit], left: Mapping[int, _Unit]) -> None:
-        """`left` are those that are still to come."""
+        """`pending` contains the units that have not been emitted yet."""
         self._left = left
         self._heaps: tuple[list[tuple[tuple[int, str], _Unit]], ...] = ([], [], [])
         for unit in units:
@@ -180,38 +181,38 @@ class _Ready:
 
     @property
     def waits(self) -> bool:
-        """Whether there are any."""
+        """Whether any unit is ready. Units that were already emitted are discarded."""
         for heap in self._heaps:
             while heap and id(heap[0][1]) not in self._left:
                 heappop(heap)
         return any(self._heaps)
 
-    def next(self, room: _Room | None = None) -> _Unit | None:
-        """The first one for which there is room, or the first one at all; None if there is none."""
-        heaps = [heap for heap in self._heaps if self.waits and heap and (room is None or room.has(heap[0][1]))]
+    def next(self, budget: _Room | None = None) -> _Unit | None:
+        """Remove and return the first unit that fits into `budget` (any unit if there is no budget), or None."""
+        heaps = [heap for heap in self._heaps if self.waits and heap and (budget is None or budget.has(heap[0][1]))]
         return heappop(min(heaps, key=lambda heap: heap[0][0]))[1] if heaps else None
 
 
-# -- what needs what --------------------------------------------------------------------------------------------------
+# -- dependencies -----------------------------------------------------------------------------------------------------
 
 
 def _units(before: Document, changes: Changes) -> list[_Unit]:
-    """The changes, each with what it waits for; a removal that frees a name is one with whoever takes that."""
+    """Group the changes into units by union-find. A removal that frees a name joins the change that uses the name."""
     needs = _needs(before, changes)
-    owner: dict[str, str] = {}
+    parents: dict[str, str] = {}
 
-    def first(key: str) -> str:
-        while (up := owner.get(key, key)) != key:
-            key = up
+    def find_root(key: str) -> str:
+        while (parent := parents.get(key, key)) != key:
+            key = parent
         return key
 
     for key, needed in needs.items():
         for other in needed:
-            if changes[other] is None and changes[key] is not None and first(other) != first(key):
-                owner[first(other)] = first(key)
+            if changes[other] is None and changes[key] is not None and find_root(other) != find_root(key):
+                parents[find_root(other)] = find_root(key)
     groups: dict[str, list[str]] = {}
     for key in changes:
-        groups.setdefault(first(key), []).append(key)
+        groups.setdefault(find_root(key), []).append(key)
     return [_unit(before, changes, keys, set().union(*(needs[key] for key in keys)) - {*keys}) for keys in groups.values()]
 
 
@@ -228,26 +229,26 @@ def _unit(before: Document, changes: Changes, keys: list[str], needs: set[str]) 
 
 
 def _rank(key: str, value: Options | None) -> int:
-    """The place of a change: what LUNs go by, LUNs, what stands on them, the rules over all; then what goes, from the top down."""
+    """Return the rank of a change. The order is defaults, LUNs, storages, overrides, and then removals from storages to defaults."""
     if key == OVERRIDES:
         return 3
-    place = 0 if key == DEFAULTS else 1 if key.startswith(WWID_PREFIX) else 2
-    return place if value is not None else _REMOVALS + 2 - place
+    rank = 0 if key == DEFAULTS else 1 if key.startswith(WWID_PREFIX) else 2
+    return rank if value is not None else _REMOVALS + 2 - rank
 
 
 def _needs(before: Document, changes: Changes) -> dict[str, set[str]]:
-    """Which other changes must come before each, or with it."""
+    """Return, for each change, the other changes that must precede or accompany it."""
     needs: dict[str, set[str]] = {key: set() for key in changes}
-    held = {name: key for key in changes for name in _names(key, before.get(key))}
+    owners = {name: key for key in changes for name in _names(key, before.get(key))}
     for key, value in changes.items():
         for name in _names(key, value) - _names(key, before.get(key)):
-            if held.get(name, key) != key:
-                needs[key].add(held[name])
+            if owners.get(name, key) != key:
+                needs[key].add(owners[name])
         old = _base(before.get(key))
-        if old is not None:  # what it stood on goes only after it
-            for under in (STORAGE_PREFIX + old[0], WWID_PREFIX + old[1]):
-                if under in changes and changes[under] is None:
-                    needs[under].add(key)
+        if old is not None:  # the old base may be removed only after this change
+            for base_key in (STORAGE_PREFIX + old[0], WWID_PREFIX + old[1]):
+                if base_key in changes and changes[base_key] is None:
+                    needs[base_key].add(key)
         new = _base(value)
         if new is not None and WWID_PREFIX + new[1] in changes and WWID_PREFIX + new[1] not in before:
             needs[key].add(WWID_PREFIX + new[1])
@@ -259,7 +260,7 @@ def _needs(before: Document, changes: Changes) -> dict[str, set[str]]:
 
 
 def _names(key: str, options: Options | None) -> set[str]:
-    """What no other LUN may be called: a LUN's WWID, that in any case, and its alias."""
+    """Return the names that a LUN reserves: its WWID, its WWID ignoring case, and its alias."""
     if options is None or not key.startswith(WWID_PREFIX):
         return set()
     wwid = key.removeprefix(WWID_PREFIX)
@@ -272,22 +273,22 @@ def _base(options: Options | None) -> tuple[str, str] | None:
 
 
 def _changed_base(before: Document, changes: Changes, key: str) -> str | None:
-    """The next storage below one, as it will be, that changes too."""
-    seen = {key}
+    """Return the key of the nearest storage in the new chain of bases that also changes, or None."""
+    visited = {key}
     value = changes[key]
     while (base := _base(value)) is not None:
-        under = STORAGE_PREFIX + base[0]
-        if under in seen:
+        base_key = STORAGE_PREFIX + base[0]
+        if base_key in visited:
             return None
-        if under in changes:
-            return under
-        seen.add(under)
-        value = before.get(under)
+        if base_key in changes:
+            return base_key
+        visited.add(base_key)
+        value = before.get(base_key)
     return None
 
 
 def _by_defaults(before: Document, changes: Changes) -> Iterator[tuple[str, str]]:
-    """Which LUNs can only be as they will be with the new defaults, and which must not be any more as they were; with what comes first."""
+    """Yield (later, earlier) pairs for LUNs whose new options need the new defaults, or whose old options conflict with them."""
     if DEFAULTS not in changes:
         return
     old, new = before.get(DEFAULTS, {}), changes[DEFAULTS] or {}

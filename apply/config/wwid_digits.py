@@ -26,8 +26,8 @@ class WwidDigits:
         """Return the WWID with the longest identifier that the text contains, unless that WWID is the text itself."""
         plain = _plain(text[: limit("wwid_search_chars")])
         pieces = (plain[start : start + length] for length in self._lengths for start in range(len(plain) - length + 1))
-        found = next((self._wwids[piece] for piece in pieces if piece in self._wwids), None)
-        return None if found == text else found
+        wwid = next((self._wwids[piece] for piece in pieces if piece in self._wwids), None)
+        return None if wwid == text else wwid
 
 
 def _plain(text: str) -> str:

@@ -1,8 +1,8 @@
-"""The blacklist of the overrides: which allow-listed LUNs, and which maps of others, would lose paths to it.
+"""Evaluation of the blacklist in the overrides, to find the allow-listed LUNs and unmanaged maps that would lose paths.
 
-multipathd looks at a path's udev properties, device node, vendor and product, protocol and WWID, in this order, and an exception rescues
-only from rules that look at the same thing. Every allow-listed LUN has an exception for its WWID in our main file, so rules about WWIDs
-take nothing of it away; maps of others have none. (multipath.conf(5), the behaviour of multipath-tools 0.9.4.)
+multipathd tests a path's udev properties, device node, vendor and product, protocol and WWID, in this order. An exception only
+cancels rules with the same criterion. The managed main file has a WWID exception for every allow-listed LUN, so WWID rules do not
+affect those LUNs. Unmanaged maps have no such exception. Sources: multipath.conf(5), and the behaviour of multipath-tools 0.9.4.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -16,24 +16,24 @@ from apply.syntax.reader import Statement
 from store.codes.entry import Severity
 
 _PROPERTIES = ("DEVNAME", "DEVPATH", "DEVTYPE", "MAJOR", "MINOR", "SUBSYSTEM", "ID_SERIAL")
-"""udev properties that every path has; nodes do not report them."""
+"""The udev properties that every path has. Nodes do not report properties."""
 
 _TYPICAL = (
     Sighting("", "PURE", "FlashArray", ("sda",), ("scsi:fcp",)),
     Sighting("", "IBM", "2145", ("sdm",), ("scsi:iscsi",)),
     Sighting("", "DELL", "ME5", ("sdzz",), ("scsi:sas",)),
 )
-"""A rule that takes all of these takes a LUN that no node has seen yet."""
+"""Sample LUNs. A rule that matches all of them is assumed to match any LUN that no node has seen yet."""
 
 _MAX_NAMED = 3
 
 Subject = tuple[str, str, str]
-"""A criterion and what a rule of it looks at: a text, or vendor and product."""
+"""A criterion and the values that its rules are matched against: one text, or vendor and product."""
 
 
 @dataclass(frozen=True)
 class FilterRule:
-    """One rule of a blacklist or of its exceptions. `key` is what it says, wherever it stands."""
+    """One rule of a blacklist or of its exceptions. `key` identifies the rule by content, regardless of its position."""
 
     criterion: str
     key: tuple[str, ...]
@@ -41,79 +41,79 @@ class FilterRule:
     rules: tuple[Rule | None, Rule | None]
 
     def matches(self, first: str, second: str) -> bool:
-        """Whether the rule is about a subject; what it does not mention may be anything."""
+        """Return whether the rule matches these values. A value for which the rule has no pattern always matches."""
         pairs = zip(self.rules, (first, second), strict=True)
         return all(rule is None or rule.matches(text) for rule, text in pairs)
 
 
 @dataclass(frozen=True)
 class Loss:
-    """One rule, and the LUNs that lose paths to it, each with what of it the rule matched."""
+    """One rule and the LUNs that lose paths to it, each with the text that the rule matched."""
 
     rule: FilterRule
     luns: Mapping[str, str] = field(default_factory=dict)
 
 
 def losses(statements: Sequence[Statement], wwids: Collection[str], hosts: Hosts) -> dict[tuple[str, ...], Loss]:
-    """The rules of a text that take paths from some of these LUNs, by what they say."""
+    """Return the rules that exclude paths of these allow-listed LUNs, by rule key."""
     filters = _Filters(statements)
-    found: dict[tuple[str, ...], Loss] = {}
+    matches: dict[tuple[str, ...], Loss] = {}
     if filters.empty:
-        return found
+        return matches
     for wwid in sorted(wwids):
-        _note(found, wwid, filters.hit(hosts.sightings(wwid)))
-    return found
+        _note(matches, wwid, filters.hit(hosts.sightings(wwid)))
+    return matches
 
 
 def hidden_maps(
     statements: Sequence[Statement], maps: Mapping[str, Sequence[Sighting]], others: Sequence[Statement] = ()
 ) -> dict[tuple[str, ...], Loss]:
-    """The rules of a text that take paths from maps of LUNs that are not allow-listed, by what they say.
+    """Return the rules that exclude paths of maps whose LUNs are not allow-listed, by rule key.
 
-    `others` are the statements of other files: their exceptions count. A map without paths has none to lose.
+    `others` are the statements of other files, whose exceptions apply too. Maps without paths are skipped.
     """
     filters = _Filters(statements, others)
-    found: dict[tuple[str, ...], Loss] = {}
-    for wwid, sightings in sorted(maps.items()) if not filters.empty else ():
-        with_paths = [each for each in sightings if each.devnodes or each.vendor or each.product]
+    matches: dict[tuple[str, ...], Loss] = {}
+    for wwid, reports in sorted(maps.items()) if not filters.empty else ():
+        with_paths = [report for report in reports if report.devnodes or report.vendor or report.product]
         if with_paths:
-            _note(found, wwid, filters.hit(with_paths, wwid))
-    return found
+            _note(matches, wwid, filters.hit(with_paths, wwid))
+    return matches
 
 
-def brought_about(found: Mapping[tuple[str, ...], Loss], known: Mapping[tuple[str, ...], Loss]) -> dict[tuple[str, ...], Loss]:
-    """The rules of `found` that are not `known`, or take something there that they did not take before."""
-    return {key: loss for key, loss in found.items() if key not in known or loss.luns.keys() - known[key].luns.keys()}
+def brought_about(current: Mapping[tuple[str, ...], Loss], known: Mapping[tuple[str, ...], Loss]) -> dict[tuple[str, ...], Loss]:
+    """Return the entries of `current` whose rule is not in `previous` or now affects additional LUNs."""
+    return {key: loss for key, loss in current.items() if key not in known or loss.luns.keys() - known[key].luns.keys()}
 
 
-def _note(found: dict[tuple[str, ...], Loss], wwid: str, hit: tuple[FilterRule, str] | None) -> None:
+def _note(matches: dict[tuple[str, ...], Loss], wwid: str, hit: tuple[FilterRule, str] | None) -> None:
     if hit is not None:
-        rule, what = hit
-        found[rule.key] = Loss(rule, {**(found[rule.key].luns if rule.key in found else {}), wwid: what})
+        rule, matched = hit
+        matches[rule.key] = Loss(rule, {**(matches[rule.key].luns if rule.key in matches else {}), wwid: matched})
 
 
 def loss_problem(loss: Loss) -> Problem:
-    """The problem that a rule is which takes allow-listed LUNs."""
+    """Return the problem for a rule that excludes allow-listed LUNs."""
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions; an exception for the WWID does not help"
     return finding("overrides-blacklist", loss.rule.at, loss_message(loss), hint)
 
 
 def hidden_problem(loss: Loss) -> Problem:
-    """The problem that a rule is which takes maps of others."""
+    """Return the problem for a rule that excludes unmanaged maps."""
     message = f"{loss_message(loss)}, which nodes use without a configured LUN"
     hint = f"narrow it, or add a {loss.rule.criterion} rule for them to blacklist_exceptions"
     return finding("overrides-blacklist", loss.rule.at, message, hint)
 
 
 def loss_message(loss: Loss) -> str:
-    """What a rule takes, in a few words."""
-    named = [f"{wwid} ({what})" if what else wwid for wwid, what in sorted(loss.luns.items())[:_MAX_NAMED]]
-    more = len(loss.luns) - len(named)
-    return f"this {loss.rule.criterion} rule takes the paths of {', '.join(named)}" + (f" and {more} more LUNs" if more else "")
+    """Summarize which LUNs a rule excludes."""
+    listed = [f"{wwid} ({matched})" if matched else wwid for wwid, matched in sorted(loss.luns.items())[:_MAX_NAMED]]
+    more = len(loss.luns) - len(listed)
+    return f"this {loss.rule.criterion} rule takes the paths of {', '.join(listed)}" + (f" and {more} more LUNs" if more else "")
 
 
 def unchecked(statements: Sequence[Statement]) -> Iterator[Problem]:
-    """Remarks on rules whose effect cannot be told."""
+    """Report the rules whose effect cannot be determined."""
     for rule in _rules(statements, "blacklist"):
         if rule.criterion == "property":
             message = "what a property rule takes cannot be told: nodes do not report udev properties"
@@ -122,35 +122,35 @@ def unchecked(statements: Sequence[Statement]) -> Iterator[Problem]:
 
 
 class _Filters:
-    """The rules of a text, and what was found of them so far."""
+    """The blacklist rules and exceptions of a text, with a cache of match results."""
 
     def __init__(self, statements: Sequence[Statement], others: Sequence[Statement] = ()) -> None:
         self._blacklist = list(_rules(statements, "blacklist"))
         self._exceptions = list(_rules([*statements, *others], "blacklist_exceptions"))
         self._known: dict[Subject, FilterRule | None] = {}
-        typical = [self._hit(sighting) for sighting in _TYPICAL]
+        typical = [self._hit(report) for report in _TYPICAL]
         self._catch_all = typical[0][0] if typical[0] and all(typical) else None
 
     @property
     def empty(self) -> bool:
-        """Nothing can be lost."""
+        """Whether there are no blacklist rules."""
         return not self._blacklist
 
-    def hit(self, sightings: Sequence[Sighting], wwid: str = "") -> tuple[FilterRule, str] | None:
-        """The first rule that takes a path away, and what it matched; of a LUN that nobody sees, only what takes everything.
+    def hit(self, reports: Sequence[Sighting], wwid: str = "") -> tuple[FilterRule, str] | None:
+        """Return the first rule that excludes a path, and the text that it matched.
 
-        `wwid` is that of a LUN whose WWID has no exception of ours.
+        A LUN without reports is matched only by a catch-all rule. Pass `wwid` if Pathmesh writes no WWID exception for the LUN.
         """
-        if not sightings:
+        if not reports:
             return None if self._catch_all is None else (self._catch_all, "")
-        return next((hit for sighting in sightings if (hit := self._hit(sighting, wwid))), None)
+        return next((hit for report in reports if (hit := self._hit(report, wwid))), None)
 
-    def _hit(self, sighting: Sighting, wwid: str = "") -> tuple[FilterRule, str] | None:
-        for criterion, first, second in _subjects(sighting, wwid):
+    def _hit(self, report: Sighting, wwid: str = "") -> tuple[FilterRule, str] | None:
+        for criterion, first, second in _subjects(report, wwid):
             rule = self._rule(criterion, first, second)
             if rule is not None:
-                what = "" if criterion == "wwid" else " ".join(filter(None, (first, second)))
-                return rule, f"{what} on {sighting.node}" if criterion in ("devnode", "protocol") and sighting.node else what
+                matched = "" if criterion == "wwid" else " ".join(filter(None, (first, second)))
+                return rule, f"{matched} on {report.node}" if criterion in ("devnode", "protocol") and report.node else matched
         return None
 
     def _rule(self, *subject: str) -> FilterRule | None:
@@ -162,22 +162,22 @@ class _Filters:
         return self._known[criterion, first, second]
 
 
-def _subjects(sighting: Sighting, wwid: str) -> Iterator[Subject]:
-    """What the rules look at, in multipathd's order."""
+def _subjects(report: Sighting, wwid: str) -> Iterator[Subject]:
+    """Yield the values that rules are matched against, in multipathd's order."""
     yield from (("property", name, "") for name in _PROPERTIES)
-    yield from (("devnode", name, "") for name in sighting.devnodes)
-    if sighting.vendor or sighting.product:
-        yield "device", sighting.vendor, sighting.product
-    yield from (("protocol", name, "") for name in sighting.protocols)
+    yield from (("devnode", name, "") for name in report.devnodes)
+    if report.vendor or report.product:
+        yield "device", report.vendor, report.product
+    yield from (("protocol", name, "") for name in report.protocols)
     if wwid:
         yield "wwid", wwid, ""
 
 
 def _rules(statements: Sequence[Statement], section: str) -> Iterator[FilterRule]:
-    """The rules of all sections of that name that multipathd takes. A device's `product_blacklist` is a rule of the blacklist too."""
+    """Yield the valid rules of all sections with this name. A device's `product_blacklist` also counts as a blacklist rule."""
     if section == "blacklist":
         yield from _hidden_products(statements)
-    for statement in (child for found in statements if found.keyword == section for child in found.children):
+    for statement in (child for parent in statements if parent.keyword == section for child in parent.children):
         if statement.value is not None:
             rule = compile_rule(statement.value)
             if rule is not None:
@@ -187,7 +187,7 @@ def _rules(statements: Sequence[Statement], section: str) -> Iterator[FilterRule
 
 
 def _device_rule(statement: Statement, *names: str) -> Iterator[FilterRule]:
-    """The rule that a device makes with the values of two of its keywords, about vendor and product; none if neither is there."""
+    """Yield the vendor and product rule formed by two keywords of a device section, unless both are missing."""
     values = statement.values(*names)
     vendor, product = (compile_rule(values[name]) if name in values else None for name in names)
     if vendor or product:
@@ -195,8 +195,8 @@ def _device_rule(statement: Statement, *names: str) -> Iterator[FilterRule]:
 
 
 def _hidden_products(statements: Sequence[Statement]) -> Iterator[FilterRule]:
-    """What the `product_blacklist` of devices hides, of their vendor if they name one."""
-    devices = (child for found in statements if found.keyword == "devices" for child in found.children)
+    """Yield a rule for each device's `product_blacklist`, restricted to its vendor if it has one."""
+    devices = (child for parent in statements if parent.keyword == "devices" for child in parent.children)
     for statement in (child for child in devices if child.keyword == "device"):
         if "product_blacklist" in statement.values("product_blacklist"):
             yield from (rule for rule in _device_rule(statement, "vendor", "product_blacklist") if rule.rules[1] is not None)

@@ -1,4 +1,4 @@
-"""What a good configuration would rather not have: advice that refuses nothing."""
+"""Advisory checks for questionable settings. They never reject an edit."""
 
 from collections.abc import Iterator, Mapping
 
@@ -21,31 +21,31 @@ _BY_KEYWORD = {scope: {option.keyword: option for option in TABLES[scope].values
 
 
 def lint(model: Model) -> list[Problem]:
-    """All advice about a model; stable, so that two models' advice can be compared."""
-    found = [*_defaults(model)]
+    """Return all advice about a model. The result is deterministic, so the advice for two models can be compared."""
+    problems = [*_defaults(model)]
     for lun in model.luns.values():
-        found += _lun(lun, model)
-    return [*found, *shared_keys(model)]
+        problems += _lun(lun, model)
+    return [*problems, *shared_keys(model)]
 
 
 def advise_change(before: Model, after: Model, hosts: Hosts = NOBODY) -> list[Problem]:
-    """Advice about the way from one model to another."""
-    found: list[Problem] = []
+    """Return advice about the transition from one model to another."""
+    problems: list[Problem] = []
     for wwid in sorted({*before.luns, *after.luns}):
         old, new = (model.luns.get(wwid) for model in (before, after))
         if old is not None and old.enabled:
-            found += _renamed(old, new) if new is not None and new.enabled else _removed(old, hosts)
+            problems += _renamed(old, new) if new is not None and new.enabled else _removed(old, hosts)
         elif new is not None and new.enabled:
-            found += _taken_over(new, hosts)
-    groups = [model.defaults.get("marginal_pathgroups") == "fpin" for model in (before, after)]
-    if groups[0] != groups[1]:
+            problems += _taken_over(new, hosts)
+    uses_fpin = [model.defaults.get("marginal_pathgroups") == "fpin" for model in (before, after)]
+    if uses_fpin[0] != uses_fpin[1]:
         message = "a change to or from marginal-pathgroups fpin takes effect when multipathd is restarted"
-        found.append(_warning(RESTART_REQUIRED, DEFAULTS, message, "marginal-pathgroups"))
-    return found
+        problems.append(_warning(RESTART_REQUIRED, DEFAULTS, message, "marginal-pathgroups"))
+    return problems
 
 
 def _renamed(old: Lun, new: Lun) -> Iterator[Problem]:
-    """What happens to the name of a map."""
+    """Warn if a map is renamed."""
     wwid, hint = old.wwid, "use /dev/disk/by-id/dm-uuid-mpath-<WWID>, which stays"
     if old.alias != new.alias:
         message = f"LUN {wwid}: its map is renamed; what uses /dev/mapper/{old.alias or wwid} loses it"
@@ -64,16 +64,16 @@ def _removed(lun: Lun, hosts: Hosts) -> Iterator[Problem]:
 
 
 def _taken_over(lun: Lun, hosts: Hosts) -> Iterator[Problem]:
-    """The maps that nodes have already of a LUN that is new here."""
+    """Warn about existing maps that are renamed because their LUN is newly configured."""
     wanted = lun.alias or lun.wwid
-    present = {sighting.name: sighting.node for sighting in hosts.sightings(lun.wwid) if sighting.name not in ("", wanted)}
+    present = {report.name: report.node for report in hosts.sightings(lun.wwid) if report.name not in ("", wanted)}
     for name, node in sorted(present.items()):
         message = f"LUN {lun.wwid}: node {node} has its map as {name!r}, which becomes {wanted!r}; where it is in use nothing is applied"
         yield _warning("alias-changed", WWID_PREFIX + lun.wwid, message, "alias", keeping_name(lun.wwid, name))
 
 
 def keeping_name(wwid: str, name: str) -> str:
-    """How a LUN that is not configured yet keeps the name of its map, as a hint; multipathd's own names cannot be kept."""
+    """Return a hint on how to add a LUN without renaming its map. Names that multipathd generated cannot be kept."""
     if name == wwid:
         return f"add {wwid} without an alias"
     try:
@@ -83,20 +83,20 @@ def keeping_name(wwid: str, name: str) -> str:
 
 
 def unsupported(model: Model, hosts: Hosts) -> list[Problem]:
-    """What the oldest tools in the cluster do not know, and what is therefore left out on that node."""
+    """Report the options that the oldest multipath-tools in the cluster does not support. They are omitted on that node."""
     oldest = hosts.oldest_tools() if model.defaults or any(lun.options for lun in model.luns.values()) else None
     if oldest is None:
         return []
     version, node = oldest
     sections = [(DEFAULTS, Scope.DEFAULTS, model.defaults)]
     sections += [(WWID_PREFIX + lun.wwid, Scope.WWID, lun.options) for lun in model.luns.values() if lun.enabled]
-    found = []
+    problems = []
     for key, scope, options in sections:
         for option, value in ((_BY_KEYWORD[scope][keyword], value) for keyword, value in options.items()):
             if supported(option, value, version) is None:
                 message = f"multipath-tools {_release(version)} of node {node} knows no {option.name} {value}; it is left out there"
-                found.append(_warning("unsupported-option", key, message, option.name))
-    return found
+                problems.append(_warning("unsupported-option", key, message, option.name))
+    return problems
 
 
 def _defaults(model: Model) -> Iterator[Problem]:
@@ -104,9 +104,9 @@ def _defaults(model: Model) -> Iterator[Problem]:
     yield from _queueing(DEFAULTS, options.get("no_path_retry"), options.get("features"))
     yield from _section(DEFAULTS, options, {})
     loss = options.get("dev_loss_tmo", "infinity")
-    why = timeouts_fault(options)
-    if why:
-        yield _warning("fast-io-fail-tmo", DEFAULTS, why, "fast-io-fail-tmo")
+    conflict = timeouts_fault(options)
+    if conflict:
+        yield _warning("fast-io-fail-tmo", DEFAULTS, conflict, "fast-io-fail-tmo")
     retry = options.get("no_path_retry", "fail")
     if loss != "infinity" and retry.isdigit():
         seconds = int(retry) * int(options.get("polling_interval", DEFAULT_POLLING_INTERVAL))
@@ -132,13 +132,13 @@ def _lun(lun: Lun, model: Model) -> Iterator[Problem]:
     yield from _queueing(key, lun.options.get("no_path_retry"), lun.options.get("features"), model.defaults.get("no_path_retry"))
     yield from _section(key, lun.options, model.defaults)
     if lun.min_paths is not None or lun.expected_paths != "auto":
-        least = model.settings.min_paths if lun.min_paths is None else lun.min_paths
+        min_paths = model.settings.min_paths if lun.min_paths is None else lun.min_paths
         expected = model.settings.expected_paths if lun.expected_paths == "auto" else lun.expected_paths
-        yield from _too_many(key, least, expected)
+        yield from _too_many(key, min_paths, expected)
 
 
 def _section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> Iterator[Problem]:
-    """Advice about what may stand in `defaults` and in a LUN's section alike."""
+    """Yield advice about options that can occur both in `defaults` and in a LUN's section."""
     if not own:
         return
     effective = {**defaults, **own}
@@ -147,17 +147,17 @@ def _section(key: str, own: Mapping[str, str], defaults: Mapping[str, str]) -> I
     if by_tpg and prio != "alua" and {"path_grouping_policy", "prio"} & own.keys():
         message = f"prio is {prio}, and path-grouping-policy group_by_tpg works with prio alua only"
         yield _warning("group-by-tpg", key, message, "path-grouping-policy")
-    old = [name for name in SAN_PATH_ERR if own.get(name.replace("-", "_"), "no") != "no"]
-    if old:
-        message = f"{', '.join(old)}: the marginal-path options have taken their place"
-        yield _info("deprecated", key, message, old[0])
+    legacy = [name for name in SAN_PATH_ERR if own.get(name.replace("-", "_"), "no") != "no"]
+    if legacy:
+        message = f"{', '.join(legacy)}: the marginal-path options have taken their place"
+        yield _info("deprecated", key, message, legacy[0])
     if "max_sectors_kb" in own:
         message = "max-sectors-kb takes effect only when a map is made, with multipath-tools 0.9.9 and later"
         yield _info("max-sectors-kb", key, message, "max-sectors-kb")
 
 
 def _queueing(key: str, retry: str | None, features: str | None, inherited: str | None = None) -> Iterator[Problem]:
-    """Whether I/O waits without end. The word among the features means nothing beside a no-path-retry, also one of `defaults`."""
+    """Warn about unbounded queueing. `queue_if_no_path` has no effect if no-path-retry is set here or inherited from `defaults`."""
     hint = "a number of checks bounds it"
     if retry == "queue":
         message = "no-path-retry queue: while no path is left, I/O and all that waits for it hang without end"

@@ -1,4 +1,4 @@
-"""LUNs that no node sees: prepared for later, or written with a slip of the finger."""
+"""Warnings about LUNs that no node sees, either because they were added in advance or because the WWID is mistyped."""
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
@@ -18,29 +18,29 @@ from store.document import STORAGE_PREFIX, WWID_PREFIX, Document
 from store.errors import listed
 
 _TOLD = 4
-"""So many are told each by itself."""
+"""The maximum number of LUNs that get a warning of their own."""
 
 
 def nobody_sees(before: Document, after: Document, hosts: Hosts) -> Iterator[Problem]:
-    """Warnings of them, with the nearest LUN that is seen and not listed; nothing while no node tells what it sees."""
+    """Warn about new LUNs that no node sees, and suggest a similar LUN. Yield nothing until a node has reported its LUNs."""
     new = [key.removeprefix(WWID_PREFIX) for key in sorted(after.keys() - before.keys()) if key.startswith(WWID_PREFIX)]
-    seen = hosts.seen() if new else None
-    if seen is None:
+    visible = hosts.seen() if new else None
+    if visible is None:
         return
-    unseen = [wwid for wwid in new if wwid not in seen]
-    free = [wwid for wwid in seen if WWID_PREFIX + wwid not in after]
+    unseen = [wwid for wwid in new if wwid not in visible]
+    unconfigured = [wwid for wwid in visible if WWID_PREFIX + wwid not in after]
     aliases = {options["alias"]: key for key, options in before.items() if key.startswith(WWID_PREFIX) and "alias" in options}
-    digits = WwidDigits(seen if unseen else ())
+    digits = WwidDigits(visible if unseen else ())
     for wwid in unseen[:_TOLD]:
-        near, fault = nearest(wwid, free), meaning(wwid).fault or odd_length(wwid)
-        hint = f"did you mean {near}, which is seen and not allow-listed?" if near else advice(LUN_NOT_SEEN)
-        if near is None and (alias := nearest(wwid, aliases)) is not None:
+        similar, error = nearest(wwid, unconfigured), meaning(wwid).fault or odd_length(wwid)
+        hint = f"did you mean {similar}, which is seen and not allow-listed?" if similar else advice(LUN_NOT_SEEN)
+        if similar is None and (alias := nearest(wwid, aliases)) is not None:
             hint = f"did you mean the LUN {alias} ({aliases[alias].removeprefix(WWID_PREFIX)}), which is allow-listed already?"
-        if (meant := digits.contained_in(wwid)) is not None:
-            state = "allow-listed already" if WWID_PREFIX + meant in after else "seen and not allow-listed"
-            hint = f"did you mean {meant}, which is {state}?"
-        why = f"; {fault}" if fault else ""
-        yield Problem(LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid}: no node sees it{why}", hint=hint, severity=Severity.WARNING)
+        if (suggestion := digits.contained_in(wwid)) is not None:
+            state = "allow-listed already" if WWID_PREFIX + suggestion in after else "seen and not allow-listed"
+            hint = f"did you mean {suggestion}, which is {state}?"
+        suffix = f"; {error}" if error else ""
+        yield Problem(LUN_NOT_SEEN, WWID_PREFIX + wwid, f"LUN {wwid}: no node sees it{suffix}", hint=hint, severity=Severity.WARNING)
     if len(unseen) > _TOLD:
         message = f"no node sees {len(unseen) - _TOLD} more of the new LUNs: {listed(unseen[_TOLD:], _TOLD)}"
         yield Problem(LUN_NOT_SEEN, WWID_PREFIX.rstrip("/"), message, severity=Severity.WARNING)
@@ -50,30 +50,30 @@ def with_suggestions(problems: Iterable[Problem], after: Document, hosts: Hosts)
     """Add "did you mean" to the problems of storages whose `wwids` or `base` contain a visible LUN's digits in another notation."""
     digits: WwidDigits | None = None
     for problem in problems:
-        meant = None
+        suggestion = None
         if problem.key.startswith(STORAGE_PREFIX) and problem.code in ("unknown-wwid", "broken-base") and not problem.hint:
             digits = digits or WwidDigits(hosts.seen() or ())
             value, words = after.get(problem.key, {}).get(problem.option, ""), problem.message.split()
             names = [value.partition(":")[2]] if problem.option == "base" else split_list(value)
-            meant = next((digits.contained_in(name) for name in names if name in words), None)
-        yield replace(problem, hint=f"did you mean {meant}?") if meant else problem
+            suggestion = next((digits.contained_in(name) for name in names if name in words), None)
+        yield replace(problem, hint=f"did you mean {suggestion}?") if suggestion else problem
 
 
 def mistyped(model: Model, hosts: Hosts) -> Iterator[Problem]:
-    """Warnings of stored LUNs under another notation of a WWID, or under a part of one, which no node sees for that reason."""
-    found = {wwid: meaning(wwid) for wwid in _odd(model.enabled)}
-    seen = hosts.seen() if found else None
-    if seen is None:
+    """Warn about stored LUNs that no node sees because their WWID is incomplete or in another notation."""
+    suspects = {wwid: meaning(wwid) for wwid in _odd(model.enabled)}
+    visible = hosts.seen() if suspects else None
+    if visible is None:
         return
-    for wwid, told in found.items():
-        if wwid in seen:
+    for wwid, parsed in suspects.items():
+        if wwid in visible:
             continue
-        meant = told.instead or told.wwids
-        message = f"LUN {wwid}: no disk has this as its WWID{f': {told.fault}' if told.fault else ''}"
-        add = f"it means {' or '.join(meant)}: add it under that, and" if meant else "add the LUN that is meant, and"
+        suggestions = parsed.instead or parsed.wwids
+        message = f"LUN {wwid}: no disk has this as its WWID{f': {parsed.fault}' if parsed.fault else ''}"
+        add = f"it means {' or '.join(suggestions)}: add it under that, and" if suggestions else "add the LUN that is meant, and"
         yield Problem(NO_WWID, WWID_PREFIX + wwid, message, hint=f"{add} `pathmesh lun rm {wwid}`", severity=Severity.WARNING)
 
 
 @once_for_the_same
 def _odd(wwids: frozenset[str]) -> list[str]:
-    return sorted(wwid for wwid in wwids if (told := meaning(wwid)).fault or wwid not in told.wwids)
+    return sorted(wwid for wwid in wwids if (parsed := meaning(wwid)).fault or wwid not in parsed.wwids)

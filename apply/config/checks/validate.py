@@ -1,7 +1,7 @@
-"""What an edit may do: its errors refuse it, its warnings are shown.
+"""Validation of an edit. Errors reject the edit, and warnings are shown to the user.
 
-Only what the edit itself brings in counts. A document may hold faults already (edits that met, a newer node's sections): they
-never stand in the way of an unrelated change.
+Only the problems that the edit introduces count. A document may already contain errors, from concurrent edits or a newer node's
+sections. These never block an unrelated change.
 """
 
 from collections.abc import Collection, Iterator
@@ -29,78 +29,80 @@ from store.document import DEFAULTS, OVERRIDES, STORAGE_PREFIX, WWID_PREFIX, Doc
 from store.errors import UsageError, listed
 from store.section_config import MAX_CONFIG_BYTES, MAX_WWIDS, write_section
 
-# From another node these may come from a newer version and are kept; here they are mistakes.
+# In an edit from another node, these may come from a newer version and are tolerated. In a local edit they are errors.
 _UNKNOWN = frozenset({"unknown-option", "unknown-section", "unknown-storage-type"})
 
 
 def canonical(document: Document) -> dict[str, dict[str, str]]:
-    """A document as it is to be stored: options by their names, good values in canonical form, however people wrote them.
+    """Return a document in its stored form, with normalized option names and valid values in canonical spelling.
 
-    Bad values, unknown options and unknown sections stay as they are, for `check_edit` to judge. Empty values and
-    `disable 0` are not there. Raises UsageError if a section has one option in both spellings.
+    Invalid values, unknown options and unknown sections are left for `check_edit` to validate. Empty values and `disable 0` are
+    dropped. Raise UsageError if a section has one option in two spellings.
     """
     return {key: _canonical_section(key, document[key]) for key in document}
 
 
 def check_edit(before: Document, after: Document, hosts: Hosts = NOBODY, models: Build = build) -> list[Problem]:
-    """The problems that an edit brings in; with an ERROR among them it must be refused. `hosts` is what the nodes say."""
-    if (beyond := _too_many(before, after)) is not None:
-        return [beyond]  # all else costs the more the more there are
-    # Of two LUNs with one alias the one just edited is to blame.
+    """Return the problems that an edit introduces. The edit must be rejected if any of them is an ERROR."""
+    if (too_many := _too_many(before, after)) is not None:
+        return [too_many]  # the cost of all other checks grows with the number of LUNs
+    # If two LUNs have the same alias, the one that was just edited gets the error.
     order = dict.fromkeys(before, (0, b"")) | dict.fromkeys(differing(before, after), (1, b""))
     return _brought_in(before, after, models(before, order), models(after, order), hosts, [*_limits(before, after)])
 
 
 def enough_to_check(model: Model, text: str, before: Document, after: Document, changed: Collection[str]) -> Excerpt | None:
-    """An excerpt of which `check_excerpt` says all that `check_edit` would of the whole; None if there is none.
+    """Return affected sections for which `check_affected_sections` equals `check_edit` on the whole document, or None.
 
-    `model` and the canonical `text` are those of `before`. A check that counts or compares several LUNs must be minded here.
+    `model` and the canonical `text` belong to `before`. Any check that counts or compares several LUNs must be accounted for here.
     """
-    part = excerpt(model, before, after, changed)
-    if part is None or keyed_luns(part.old) or keyed_luns(part.new):
+    affected = excerpt(model, before, after, changed)
+    if affected is None or keyed_luns(affected.old) or keyed_luns(affected.new):
         return None
     for keyword in {setting.keyword for section in read(model.overrides).sections("overrides") for setting in section.children}:
-        old, new = ({w: lun.options[keyword] for w, lun in each.luns.items() if keyword in lun.options} for each in (part.old, part.new))
-        if old != new:  # the LUNs for which an override does not hold are counted
+        old, new = (
+            {w: lun.options[keyword] for w, lun in side.luns.items() if keyword in lun.options} for side in (affected.old, affected.new)
+        )
+        if old != new:  # one message counts the LUNs to which an override does not apply
             return None
-    size, unwritable = _size(part.after)
+    size, unwritable = _size(affected.after)
     if unwritable or size + len(text if text.isascii() else text.encode()) > MAX_CONFIG_BYTES:
         return None
-    adds = not part.after.keys() <= part.before.keys()
-    return None if adds and len(after) > MAX_WWIDS and _too_many(before, after) else part
+    adds = not affected.after.keys() <= affected.before.keys()
+    return None if adds and len(after) > MAX_WWIDS and _too_many(before, after) else affected
 
 
 def check_excerpt(part: Excerpt, hosts: Hosts) -> list[Problem]:
-    """The problems that an edit brings in, by what is `enough_to_check`."""
+    """Return the problems that an edit introduces, given the result of `sections_to_check`."""
     return _brought_in(*part, hosts, [])
 
 
 def _brought_in(before: Document, after: Document, old: Model, new: Model, hosts: Hosts, beyond: list[Problem]) -> list[Problem]:
-    """`beyond` are the problems with the bounds of the whole."""
-    for_all = (old.defaults, old.overrides) != (new.defaults, new.overrides)
-    found = [
+    """Return the problems of `new` that `old` did not have. `size_problems` concern the size of the whole configuration."""
+    globals_changed = (old.defaults, old.overrides) != (new.defaults, new.overrides)
+    problems = [
         *(_told_by_removal(problem, before, after) for problem in new.problems if problem.code != OVERRIDES_ACCESS),
         *(overrides_text.check_new(new.overrides) if new.overrides != old.overrides else ()),
         *_taken_away(before, after, new),
         *_under_proxmox(before, after, hosts),
         *beyond,
     ]
-    found += [*_advice(new, hosts, of_defaults=for_all), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
-    if not found:
+    problems += [*_advice(new, hosts, of_defaults=globals_changed), *advise_change(old, new, hosts), *hiding(old, new, hosts)]
+    if not problems:
         return []
-    known = {*old.problems, *_advice(old, hosts, of_defaults=for_all)}
+    existing = {*old.problems, *_advice(old, hosts, of_defaults=globals_changed)}
     return [
         replace(problem, severity=Severity.ERROR) if problem.code in _UNKNOWN else alua_autodetect.refused(problem, before, after)
-        for problem in dict.fromkeys(found)
-        if problem not in known
+        for problem in dict.fromkeys(problems)
+        if problem not in existing
     ]
 
 
 def check_overrides(document: Document, text: str, hosts: Hosts = NOBODY) -> list[Problem]:
-    """All there is to say of a text as the overrides of a document, by line."""
-    faults = overrides_text.check(text)
-    if any(problem.severity is Severity.ERROR for problem in faults):
-        return list(faults)
+    """Return all problems that `text` would have as the overrides of `document`, sorted by line."""
+    problems = overrides_text.check(text)
+    if any(problem.severity is Severity.ERROR for problem in problems):
+        return list(problems)
     order = dict.fromkeys(document, (0, b""))
     rest = {key: options for key, options in document.items() if key != OVERRIDES}
     without, model = build(rest, order), build({**rest, OVERRIDES: {"text": text}}, order)
@@ -108,7 +110,7 @@ def check_overrides(document: Document, text: str, hosts: Hosts = NOBODY) -> lis
 
 
 def _told_by_removal(problem: Problem, before: Document, after: Document) -> Problem:
-    """Of a storage whose base does not exist: that the edit removes it, if it does."""
+    """Reword a missing-base problem if it is the edit that removes the base."""
     if problem.code != "broken-base" or problem.key not in after:
         return problem
     base = after[problem.key].get("base", "").partition(":")[0]
@@ -124,7 +126,7 @@ def _stands_on(storage: str, what: str) -> Problem:
 
 
 def _taken_away(before: Document, after: Document, new: Model) -> Iterator[Problem]:
-    """The storages whose LUN the edit removes. One that is disabled counts too, as it does where a storage under it is removed."""
+    """Report the storages whose LUN the edit removes. Disabled storages count too, as they do when a base storage is removed."""
     for storage in new.storages.values():
         if storage.base is None or not new.storages[storage.base[0]].offers_maps:
             continue
@@ -136,13 +138,13 @@ def _taken_away(before: Document, after: Document, new: Model) -> Iterator[Probl
 
 
 def _under_proxmox(before: Document, after: Document, hosts: Hosts) -> Iterator[Problem]:
-    """The LUNs that the edit removes though Proxmox VE has storages on them. They may be gone there already, so it is only told."""
+    """Report removed LUNs that have Proxmox VE storages. This is only a warning, because those storages may be gone already."""
     removed = [key for key in before if key.startswith(WWID_PREFIX) and key not in after]
-    above = hosts.proxmox_storages() if removed else {}
+    storages = hosts.proxmox_storages() if removed else {}
     for key in removed:
         wwid = key.removeprefix(WWID_PREFIX)
-        if wwid in above:
-            names = listed(sorted(above[wwid]), 4)
+        if wwid in storages:
+            names = listed(sorted(storages[wwid]), 4)
             message = f"LUN {wwid} is removed while Proxmox VE has the storage {names} on it: its map goes as soon as it is free"
             yield Problem(
                 "under-proxmox", key, message, hint="remove the storage there first, or add the LUN again", severity=Severity.WARNING
@@ -186,7 +188,7 @@ def _scope(key: str, options: Options) -> Scope | None:
 
 
 def _too_many(before: Document, after: Document) -> Problem | None:
-    """More LUNs than there may be, and than there were."""
+    """Return a problem if the number of LUNs grows and exceeds the limit."""
     old, new = (sum(key.startswith(WWID_PREFIX) for key in document) for document in (before, after))
     if new <= max(MAX_WWIDS, old):
         return None
@@ -194,7 +196,7 @@ def _too_many(before: Document, after: Document) -> Problem | None:
 
 
 def _size(document: Document) -> tuple[int, list[Problem]]:
-    """How many bytes the canonical text has, and what no text can carry."""
+    """Return the size of the canonical text in bytes, and a problem for each section that cannot be written as text."""
     size, problems = 0, []
     for key in config_keys(document):
         try:
@@ -205,7 +207,7 @@ def _size(document: Document) -> tuple[int, list[Problem]]:
 
 
 def _limits(before: Document, after: Document) -> Iterator[Problem]:
-    """Bounds that the edit goes beyond, or farther beyond."""
+    """Report the limits that the edit exceeds, or exceeds further than before."""
     size, problems = _size(after)
     if size <= MAX_CONFIG_BYTES and not problems:
         return

@@ -1,1 +1,1 @@
-"""Files from elsewhere: what each is, and what it brings into the configuration."""
+"""Import of existing files into the configuration: format detection, and one reader for each format."""

@@ -1,6 +1,6 @@
-"""What multipathd notes on a host: the names that it gave to maps (`bindings`), and the LUNs that it may make maps of (`wwids`).
+"""Import of multipathd's state files: the map names that it assigned (`bindings`) and its allow-list (`wwids`).
 
-Both keep what is long gone. So a LUN that nobody configured is taken only if a node sees it.
+Both files keep entries for LUNs that were removed long ago. An unconfigured LUN is therefore imported only if a node sees it.
 """
 
 import re
@@ -25,80 +25,82 @@ _GIVEN = re.compile(r"mpath[a-z]+(?:-part\d+)?")
 
 
 def read_bindings(text: str) -> Settle:
-    """Each name of the file as the alias of its LUN; an alias that a LUN has stays."""
-    found = Imported()
-    rows = list(_named(text, found))
+    """Return an importer that makes each name in the file the alias of its LUN. Existing aliases are kept."""
+    parsed = Imported()
+    rows = list(_named(text, parsed))
 
-    def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        work, digits = Imported(notes=list(found.notes)), WwidDigits(hosts.seen() or ())
-        for name, wwid, at in rows:
+    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
+        imported, digits = Imported(notes=list(parsed.notes)), WwidDigits(hosts.seen() or ())
+        for name, wwid, position in rows:
             key = WWID_PREFIX + wwid
             command = f"lun set {wwid} alias=" if key in document else f"lun add {wwid} --alias "
-            present = work.sections.get(key, document.get(key, {})).get("alias")
+            present = imported.sections.get(key, document.get(key, {})).get("alias")
             if present == name:
                 continue
             if _GIVEN.fullmatch(name):
                 message = f"{name} is a name that multipathd gives by itself, and each node may give it to another LUN (not taken)"
-                work.note("import-name", key, at, message, f"pathmesh {command}NAME", Severity.INFO)
+                imported.note("import-name", key, position, message, f"pathmesh {command}NAME", Severity.INFO)
             elif present:
-                work.note("import-name", key, at, f"the LUN is named {present} already, and that holds", f"pathmesh {command}{name}")
+                imported.note(
+                    "import-name", key, position, f"the LUN is named {present} already, and that holds", f"pathmesh {command}{name}"
+                )
             elif _is_there(key, document, hosts):
-                work.sections.setdefault(key, {})["alias"] = name
-                work.places[key, "alias"] = at
+                imported.sections.setdefault(key, {})["alias"] = name
+                imported.places[key, "alias"] = position
             else:
-                _unseen(work, wwid, at, f"pathmesh {command}{name}", digits)
-        return settle(work, document, hosts, models)
+                _unseen(imported, wwid, position, f"pathmesh {command}{name}", digits)
+        return settle(imported, document, hosts, models)
 
-    return taken
+    return importer
 
 
 def read_wwids(text: str) -> Settle:
-    """Each LUN of the file; lines that multipath struck out begin with `#`."""
-    found = Imported()
+    """Return an importer that adds each LUN in the file. Lines that multipath has disabled begin with `#` and are skipped."""
+    parsed = Imported()
     rows = []
-    for at, line in _lines(text):
+    for position, line in _lines(text):
         match = _LISTED.fullmatch(line)
-        wwid = _wwid(found, at, match[1] if match else line)
+        wwid = _wwid(parsed, position, match[1] if match else line)
         if wwid:
-            rows.append((wwid, at))
+            rows.append((wwid, position))
 
-    def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        work, digits = Imported(notes=list(found.notes)), WwidDigits(hosts.seen() or ())
-        for wwid, at in rows:
+    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
+        imported, digits = Imported(notes=list(parsed.notes)), WwidDigits(hosts.seen() or ())
+        for wwid, position in rows:
             key = WWID_PREFIX + wwid
             if key in document:
                 continue
             if _is_there(key, document, hosts):
-                work.sections[key] = {}
-                work.places[key, ""] = at
+                imported.sections[key] = {}
+                imported.places[key, ""] = position
             else:
-                _unseen(work, wwid, at, f"pathmesh lun add {wwid}", digits)
-        return settle(work, document, hosts, models)
+                _unseen(imported, wwid, position, f"pathmesh lun add {wwid}", digits)
+        return settle(imported, document, hosts, models)
 
-    return taken
+    return importer
 
 
-def _unseen(work: Imported, wwid: str, at: Statement, command: str, digits: WwidDigits) -> None:
+def _unseen(imported: Imported, wwid: str, at: Statement, command: str, digits: WwidDigits) -> None:
     """Add the note for a LUN that no node sees. `command` adds the LUN anyway."""
-    meant = digits.contained_in(wwid)
-    hint = f"did you mean {meant}?" if meant else command
-    work.note("import-unseen", WWID_PREFIX + wwid, at, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
+    suggestion = digits.contained_in(wwid)
+    hint = f"did you mean {suggestion}?" if suggestion else command
+    imported.note("import-unseen", WWID_PREFIX + wwid, at, f"no node sees the LUN {wwid} (not taken)", hint, Severity.INFO)
 
 
 def _is_there(key: str, document: Document, hosts: Hosts) -> bool:
     return key in document or bool(hosts.sightings(key.removeprefix(WWID_PREFIX)))
 
 
-def _named(text: str, found: Imported) -> Iterator[tuple[str, str, Statement]]:
-    for at, line in _lines(text):
+def _named(text: str, imported: Imported) -> Iterator[tuple[str, str, Statement]]:
+    for position, line in _lines(text):
         name, _, rest = line.replace(" = ", " ").partition(" ")
-        wwid = _wwid(found, at, rest.strip())
+        wwid = _wwid(imported, position, rest.strip())
         if not wwid:
             continue
         try:
-            yield (name if _GIVEN.fullmatch(name) else option_value(Scope.WWID, "alias", name)), wwid, at
+            yield (name if _GIVEN.fullmatch(name) else option_value(Scope.WWID, "alias", name)), wwid, position
         except UsageError as error:
-            found.note(error.code, WWID_PREFIX + wwid, at, f"the name is not taken: {error.message}", error.hint)
+            imported.note(error.code, WWID_PREFIX + wwid, position, f"the name is not taken: {error.message}", error.hint)
 
 
 def _lines(text: str) -> Iterator[tuple[Statement, str]]:
@@ -108,10 +110,10 @@ def _lines(text: str) -> Iterator[tuple[Statement, str]]:
             yield Statement("", None, number), plain
 
 
-def _wwid(found: Imported, at: Statement, text: str) -> str:
-    """The WWID of a line; none, and a note, if there is none."""
+def _wwid(imported: Imported, at: Statement, text: str) -> str:
+    """Return the WWID in `text`. If it is invalid, add a note and return ""."""
     try:
         return read_wwid(text)
     except UsageError as error:
-        found.note(error.code, "", at, f"not taken: {error.message if text else shown(text) + ' names no LUN'}", error.hint)
+        imported.note(error.code, "", at, f"not taken: {error.message if text else shown(text) + ' names no LUN'}", error.hint)
         return ""

@@ -1,4 +1,4 @@
-"""What kind of file a text is: known by its content, never by its name."""
+"""Detection of a file's format from its content, never from its name, and dispatch to the reader for that format."""
 
 import re
 from collections.abc import Mapping
@@ -22,7 +22,7 @@ from store.text_decoding import OwnWords, remark, settled
 
 
 class Kind(Enum):
-    """The files that are known, each as answers call it and as people do."""
+    """The supported formats, each with its code for API responses and its description for messages."""
 
     MULTIPATH_CONF = "multipath.conf", "a multipath.conf"
     SECTION_CONFIG = "section-config", "a SectionConfig file"
@@ -45,7 +45,7 @@ _TOP = frozenset({*FILE.sections, "devnode_blacklist", *LOOSE})
 _JSON = re.compile(r"\s*(?:\{|\[\s*[\[{\]])")
 _HEADER = re.compile(r"[ \t]*([A-Za-z][A-Za-z0-9-]*):[ \t]*([^ \t:]\S*)[ \t]*")
 _OWN_HEADER = re.compile(r"(wwid|defaults)(?:[:= \t]|$)")
-"""Only we have it, so the rest of the line may be wrong."""
+"""Section types that only Pathmesh has. They identify the format even if the rest of the line is malformed."""
 _PROPERTY = re.compile(r"[ \t]+([^ \t=:]+)")
 _PLUGIN_HEADER = re.compile(r"[a-z][a-z0-9_-]*: +[A-Za-z][\w.-]*")
 _PROXMOX_PROPERTY = re.compile(r"[ \t]+(?:content +[a-z,]+|shared(?: +[01])?)")
@@ -57,32 +57,32 @@ _BOUND = re.compile(r"[^\s{}:#!/][^\s{}]*[ \t]+(?:=[ \t]+)?(?![0-9.]+$)(?:[0-9]|
 
 
 def kind_of(text: str) -> Kind | None:
-    """What a text is; None for anything else, and for one that says nothing."""
+    """Return the format of a text, or None if the format is unknown or the text has no content."""
     if _JSON.match(text):
         return Kind.JSON
     rows = [line.rstrip() for line in text.split("\n")]
-    said = [line for line in rows if line.strip() and not line.lstrip().startswith("#")]
-    if any(_LISTED.fullmatch(line) for line in rows) and all(_LISTED.fullmatch(line) for line in said):
+    content = [line for line in rows if line.strip() and not line.lstrip().startswith("#")]
+    if any(_LISTED.fullmatch(line) for line in rows) and all(_LISTED.fullmatch(line) for line in content):
         return Kind.WWIDS
     if is_multipath_conf(text):
         top = list(read(text).sections())
-        known = sum(section.keyword in _TOP for section in top)
-        return Kind.MULTIPATH_CONF if 2 * known >= len(top) and known else None  # lvm.conf has `devices`, too
+        known_count = sum(section.keyword in _TOP for section in top)
+        return Kind.MULTIPATH_CONF if 2 * known_count >= len(top) and known_count else None  # lvm.conf has `devices`, too
     if (kind := _sections_of(rows)) is not None:
         return kind
-    if said and 2 * sum(_BOUND.fullmatch(line.strip()) is not None for line in said) > len(said):
+    if content and 2 * sum(_BOUND.fullmatch(line.strip()) is not None for line in content) > len(content):
         return Kind.BINDINGS
     return None
 
 
 def instead(text: str, wanted: Kind) -> str:
-    """What to do with a text that could not be read as the `wanted` kind, if it is another; "" if it is none that is known."""
+    """Return a hint for a text that is not in the `wanted` format but in another supported one, or else ""."""
     kind = kind_of(text)
     return "" if kind in (None, wanted) else f"this is {kind.words}: take it over with `pathmesh config import FILE`"
 
 
 def _sections_of(rows: list[str]) -> Kind | None:
-    """Whose sections these are, for both have the same form: Proxmox VE's if there is a type or an option that only it has."""
+    """Distinguish Pathmesh's SectionConfig from storage.cfg, which has the same syntax, by the types and options that occur."""
     types = {match[1].lower() for line in rows if (match := _HEADER.fullmatch(line) or _OWN_HEADER.match(line))}
     if types & (_OURS - PROXMOX_TYPES):
         return Kind.SECTION_CONFIG
@@ -92,14 +92,15 @@ def _sections_of(rows: list[str]) -> Kind | None:
     if not types & _OURS:
         is_plugin = any(map(_PLUGIN_HEADER.fullmatch, rows)) and any(map(_PROXMOX_PROPERTY.fullmatch, rows))
         return Kind.STORAGE_CFG if is_plugin else None
-    known = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
-    return Kind.STORAGE_CFG if options - known or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
+    supported = {name for kind in types if (scope := storage_scope(kind)) for name in TABLES[scope]}
+    return Kind.STORAGE_CFG if options - supported or any(map(_PROXMOX_VOLUME.search, rows)) else Kind.SECTION_CONFIG
 
 
 def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
-    """What a file of that kind brings. Raises UsageError for one that cannot be used, with all that is wrong.
+    """Parse a file of the given format. Raise UsageError, listing all errors, if the file cannot be used.
 
-    The text may have bytes in it that are not UTF-8 (see `store.text_decoding.undecided`): only the kind tells where its comments are.
+    The text may contain bytes that are not UTF-8 (see `store.text_decoding.undecided`), because only the format determines where
+    its comments are.
     """
     text = settled(text, _OWN_WORDS.get(kind, remark))
     match kind:
@@ -112,11 +113,11 @@ def read_file(kind: Kind, text: str, node_count: int = 1) -> Settle | Sections:
         case Kind.STORAGE_CFG:
             return read_proxmox(text, node_count)
         case Kind.JSON:
-            found = read_json(text)
-            if not isinstance(found, str):
-                return found
-            check_size(found)  # in JSON, the whole text was one line
-            return _multipath_conf(found)
+            parsed = read_json(text)
+            if not isinstance(parsed, str):
+                return parsed
+            check_size(parsed)  # in JSON, the whole text was one line
+            return _multipath_conf(parsed)
         case Kind.SECTION_CONFIG:
             return read_section_config(text)
 

@@ -1,4 +1,4 @@
-"""Sections of a multipath.conf and overrides that are there already: brought together, with nothing replaced and no line lost."""
+"""Merging of imported multipath.conf sections into the existing overrides, without replacing or losing any existing line."""
 
 from collections.abc import Iterator, Sequence
 
@@ -10,32 +10,32 @@ from apply.syntax.lexer import is_brace, lines, quote, tokenise
 from apply.syntax.reader import Statement, read
 
 Line = tuple[str, Statement | None]
-"""A line of the overrides, and the statement of the file that it comes from; None for one that was there."""
+"""A line of the overrides and the imported statement that it comes from, which is None for an existing line."""
 Held = tuple[Statement, str]
-"""A statement that is not taken since there is another, and which one holds."""
+"""An imported statement that is skipped because of an existing one, and a message that describes the existing one."""
 
 _Subject = tuple[str | None, ...]
 _IDENTITY = {"device": ("vendor", "product", "revision"), "protocol": ("type",)}
-"""What says which thing a section of this name is about."""
+"""The keywords that identify a subsection, by its name."""
 
 
 def lacking(free: Sequence[Statement], present: str) -> tuple[list[Statement], list[Held]]:
-    """What of some sections a text does not say yet, and what it says otherwise."""
+    """Return the parts of the sections that the text `present` lacks, and the statements that conflict with it."""
     root = read(present)
-    held: list[Held] = []
+    conflicts: list[Held] = []
     new = []
     for section in free:
-        there: dict[_Subject, list[Statement]] = {}
-        for child in (child for each in root.sections(section.keyword) for child in each.children):
-            there.setdefault(_subject(child), []).append(child)
-        children = [child for child in section.children if _is_new(section.keyword, child, there.get(_subject(child), []), held)]
+        existing: dict[_Subject, list[Statement]] = {}
+        for child in (child for parent in root.sections(section.keyword) for child in parent.children):
+            existing.setdefault(_subject(child), []).append(child)
+        children = [child for child in section.children if _is_new(section.keyword, child, existing.get(_subject(child), []), conflicts)]
         if children:
             new.append(replace(section, children=children))
-    return new, held
+    return new, conflicts
 
 
 def combined(free: Sequence[Statement], present: str) -> list[Line]:
-    """The lines of a text with some sections brought into it: each into the last one of its name, or else behind all."""
+    """Return the lines of `present` with the sections merged in. Each extends the last section of its name, or is appended."""
     result: list[Line] = [(line, None) for line in present.removesuffix("\n").split("\n")] if present else []
     for section in free:
         end = _end_of(section.keyword, result)
@@ -47,7 +47,7 @@ def combined(free: Sequence[Statement], present: str) -> list[Line]:
 
 
 def rendered(statements: Sequence[Statement], indent: str) -> Iterator[Line]:
-    """The lines of some statements, each with the one it comes from."""
+    """Yield the lines for the statements, each paired with its statement."""
     for statement in statements:
         if statement.value is not None:
             yield f"{indent}{statement.keyword} {quote(statement.value)}", statement
@@ -58,15 +58,15 @@ def rendered(statements: Sequence[Statement], indent: str) -> Iterator[Line]:
 
 
 def _is_new(section: str, child: Statement, same: Sequence[Statement], held: list[Held]) -> bool:
-    """Whether a statement is to be added; `same` are those that are about the same thing already."""
+    """Return whether `child` should be added, and record any conflict. `same` are the existing statements with the same identity."""
     if not same:
         return True
     if child.value is None:
-        if not any(_says(child) <= _says(each) for each in same):
+        if not any(_says(child) <= _says(existing) for existing in same):
             held.append((child, f"{_named(child)} is in the overrides already, and that one holds (line {same[-1].line} there)"))
         return False
     if child.keyword in FILE.sections[section].repeats:
-        return all(each.value != child.value for each in same)
+        return all(existing.value != child.value for existing in same)
     if same[-1].value != child.value:
         held.append((child, f"{child.keyword} is {shown(same[-1].value or '')} in the overrides already, and that holds"))
     return False
@@ -88,12 +88,12 @@ def _keyword(statement: Statement) -> str:
 
 
 def _named(section: Statement) -> str:
-    what = " ".join(value for value in _subject(section)[1:] if value)
-    return f"{section.keyword} {shown(what)}" if what else f"such a {section.keyword}"
+    identity = " ".join(value for value in _subject(section)[1:] if value)
+    return f"{section.keyword} {shown(identity)}" if identity else f"such a {section.keyword}"
 
 
 def _end_of(name: str, present: Sequence[Line]) -> int | None:
-    """Where the last section of that name ends: the index of the line with its brace. The text is one that was taken as overrides."""
+    """Return the index of the line that closes the last section called `name`, or None. The text must be valid overrides."""
     depth, inside, end = 0, False, None
     for line in lines("\n".join(text for text, _ in present)):
         tokens = tokenise(line)

@@ -1,4 +1,4 @@
-"""Configurations of our own, as text or as JSON: each section of the file is merged into the existing entry."""
+"""Import of Pathmesh's own configuration, as text or JSON. Each section of the file is merged into the existing entry."""
 
 import json
 from collections import Counter
@@ -21,14 +21,14 @@ from store.text_decoding import InvalidText, Issue
 
 @dataclass(frozen=True)
 class Sections:
-    """What a file holds. `places` are the lines of its sections (option "") and of their options, as far as it has lines."""
+    """The sections of a file. `positions` gives the lines of sections (option "") and of options, if the format has lines."""
 
     sections: Mapping[str, Mapping[str, str]]
     notes: tuple[Problem, ...] = ()
     places: Mapping[tuple[str, str], int] = field(default_factory=dict)
 
     def staying(self, changes: Changes, document: Document) -> Iterator[Problem]:
-        """What the document has beside the changes, which the file does not speak of."""
+        """Yield a note on the sections of the document that the file does not mention."""
         rest = [key.removeprefix(WWID_PREFIX) for key in config_keys(document) if key not in changes]
         if rest:
             message = f"what the file does not name stays: {listed(rest, 3)}"
@@ -44,7 +44,7 @@ def merged(sections: Document, document: Document) -> tuple[Changes, list[Proble
     of one type do not apply to another.
     """
     changes: dict[str, Options] = {}
-    kept, notes = [], []
+    preserved, notes = [], []
     for key, options in sections.items():
         existing, mentioned = document.get(key, {}), set(map(option_name, options))
         others = {name: value for name, value in existing.items() if name not in mentioned}
@@ -53,17 +53,17 @@ def merged(sections: Document, document: Document) -> tuple[Changes, list[Proble
             notes.append(Problem("import-replaces", key, message, severity=Severity.WARNING))
             others = {}
         elif others:
-            kept.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
+            preserved.append(f"{key.removeprefix(WWID_PREFIX)} ({', '.join(sorted(others))})")
         changes[key] = {**others, **options}
-    if kept:
-        message = f"options that the file does not mention are kept: {listed(kept, 3)}"
+    if preserved:
+        message = f"options that the file does not mention are kept: {listed(preserved, 3)}"
         hint = "To remove options, run `pathmesh config edit` on this node"
         notes.append(Problem("import-keeps", "", message, hint=hint, severity=Severity.INFO))
     return changes, notes
 
 
 def read_section_config(text: str) -> Sections:
-    """A SectionConfig text, read leniently. Raises InvalidText with every line that cannot be."""
+    """Parse a SectionConfig text leniently. Raise InvalidText with every line that cannot be parsed."""
     parsed = parse(text, lenient=True)
     if parsed.issues:
         raise InvalidText(all_issues(parsed))
@@ -75,7 +75,7 @@ def read_section_config(text: str) -> Sections:
 
 
 def all_issues(parsed: Parsed) -> list[Issue]:
-    """What is wrong with a text that is refused: its form, and the values that would be refused next."""
+    """Return all issues of a rejected text: its syntax errors, and the invalid values that would be reported next."""
     return [*parsed.issues, *islice(_bad_values(parsed.sections), MAX_ISSUES - len(parsed.issues))]
 
 
@@ -92,11 +92,11 @@ def _bad_values(sections: tuple[Section, ...]) -> Iterator[Issue]:
 
 
 def places(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:
-    """The lines of sections and options, for messages about them."""
+    """Return the line numbers of sections and options, for use in messages."""
     return {
-        place: line
+        key: line
         for section in sections
-        for place, line in [
+        for key, line in [
             ((section.key, ""), section.line),
             *(((section.key, option_name(name)), line) for name, line in section.places.items()),
         ]
@@ -104,52 +104,52 @@ def places(sections: tuple[Section, ...]) -> dict[tuple[str, str], int]:
 
 
 def read_json(text: str) -> Sections | str:
-    """What `config export --json`, other commands with --json, and the API tell of the configuration; of overrides, their text.
+    """Parse the JSON of `config export --json`, of other commands with --json, or of the API. For overrides, return their text.
 
-    Raises UsageError for anything else.
+    Raise UsageError for any other input.
     """
     check_json_nesting(text)
     try:
         value = json.loads(text, object_pairs_hook=_once)
-    except json.JSONDecodeError as fault:
-        raise _no_json(f"line {fault.lineno}, column {fault.colno}: no JSON") from None
+    except json.JSONDecodeError as error:
+        raise _no_json(f"line {error.lineno}, column {error.colno}: no JSON") from None
     except ValueError:
         raise _no_json("a number has too many digits") from None
     if isinstance(value, dict) and isinstance(value.get("text"), str):
         return str(value["text"])
     sections: dict[str, Mapping[str, str]] = {}
-    for place, each in _told(value):
-        key = _key(place, each)
+    for location, section in _told(value):
+        key = _key(location, section)
         if key in sections:
-            raise _no_json(f"{place}: {key} is there twice")
-        if "options" not in each:
-            raise _no_json(f"{place}: `options` is missing")
-        options = each["options"]
+            raise _no_json(f"{location}: {key} is there twice")
+        if "options" not in section:
+            raise _no_json(f"{location}: `options` is missing")
+        options = section["options"]
         if not isinstance(options, dict) or not all(isinstance(item, str | int) for item in options.values()):
-            raise _no_json(f"{place}.options: expected an object of texts and numbers")
-        kind = {"type": str(each["type"]).strip().lower()} if key.startswith(STORAGE_PREFIX) else {}
+            raise _no_json(f"{location}.options: expected an object of texts and numbers")
+        kind = {"type": str(section["type"]).strip().lower()} if key.startswith(STORAGE_PREFIX) else {}
         sections[key] = kind | option_texts(options)
     return Sections(sections)
 
 
 def _once(members: list[tuple[str, Any]]) -> dict[str, Any]:
-    """An object of the text. Of two members with one name JSON itself lets the last win without a word."""
-    found = dict(members)
-    if len(found) < len(members):
+    """Build a JSON object and reject duplicate names, of which the `json` module would silently keep the last."""
+    result = dict(members)
+    if len(result) < len(members):
         counts = Counter(name for name, _ in members)
         raise _no_json(f"{shown(next(name for name, count in counts.items() if count > 1))} is there twice in one object")
-    return found
+    return result
 
 
 def _told(value: Any) -> Iterator[tuple[str, dict[str, Any]]]:
-    """The sections in a body, each with its place in it."""
+    """Yield the sections in a JSON body, each with its location for messages."""
     lists = [name for name in ("sections", "wwids", "storages") if isinstance(value, dict) and isinstance(value.get(name), list)]
     if lists:
         for name in lists:
-            for number, each in enumerate(value[name]):
-                if not isinstance(each, dict):
+            for number, section in enumerate(value[name]):
+                if not isinstance(section, dict):
                     raise _no_json(f"{name}[{number}]: expected an object")
-                yield f"{name}[{number}]", each
+                yield f"{name}[{number}]", section
     elif isinstance(value, dict) and "options" in value:
         yield "the body", value
     else:

@@ -1,7 +1,7 @@
-"""A storage.cfg of Proxmox VE: which of its storages are storages here.
+"""Import of the storages in a Proxmox VE storage.cfg.
 
-That file stays Proxmox VE's, and LUNs, defaults and other storages stay as they are. It can hold passwords: only what
-`apply.syntax.storage_cfg` takes of it is seen here.
+Proxmox VE keeps ownership of that file, and the import leaves LUNs, defaults and other storages unchanged. The file can contain
+passwords, so this module sees only the properties that `apply.syntax.storage_cfg` extracts.
 """
 
 from collections.abc import Mapping
@@ -25,24 +25,24 @@ def read_proxmox(text: str, node_count: int = 1) -> Settle:
     """
     file = read_storage_cfg(text)
 
-    def taken(document: Document, hosts: Hosts, models: Build = build) -> Settled:
-        work = Imported()
+    def importer(document: Document, hosts: Hosts, models: Build = build) -> Settled:
+        imported = Imported()
         luns = _luns_below(file.storages)
         for storage in file.storages:
             if _is_per_node(storage, node_count):
                 message = f"storage {storage.id} is skipped: it is not shared, so each node has its own volume group {storage.vgname}"
                 hint = "Pathmesh monitors it from each node's storage.cfg. If all nodes use the same group, mark it as shared in Proxmox VE"
-                work.note("import-storage", "", Statement("", None, storage.line), message, hint)
+                imported.note("import-storage", "", Statement("", None, storage.line), message, hint)
             else:
-                _take(work, storage, document, luns)
+                _take(imported, storage, document, luns)
         for skipped in file.skipped:
-            work.note("import-storage", "", Statement("", None, skipped.line), skipped.message)
+            imported.note("import-storage", "", Statement("", None, skipped.line), skipped.message)
         for line in file.swallowed:
             message = "no empty line is before this section: Proxmox VE does not see it, and it is not taken"
-            work.note("import-syntax", "", Statement("", None, line), message)
-        return settle(work, document, hosts, models)
+            imported.note("import-syntax", "", Statement("", None, line), message)
+        return settle(imported, document, hosts, models)
 
-    return taken
+    return importer
 
 
 def _is_per_node(storage: ProxmoxStorage, node_count: int) -> bool:
@@ -54,8 +54,8 @@ def _is_per_node(storage: ProxmoxStorage, node_count: int) -> bool:
     return storage.type == "lvm" and not storage.shared and not _wwid_of(storage.base) and nodes > 1
 
 
-def _take(work: Imported, storage: ProxmoxStorage, document: Document, luns: Mapping[str, set[str]]) -> None:
-    key, at = STORAGE_PREFIX + storage.id, Statement("", None, storage.line)
+def _take(imported: Imported, storage: ProxmoxStorage, document: Document, luns: Mapping[str, set[str]]) -> None:
+    key, position = STORAGE_PREFIX + storage.id, Statement("", None, storage.line)
     options = {"type": storage.type, "disable": "1" if storage.disable else ""}
     if storage.nodes:
         options["nodes"] = ",".join(sorted(storage.nodes))
@@ -63,30 +63,32 @@ def _take(work: Imported, storage: ProxmoxStorage, document: Document, luns: Map
         base, wwid = storage.base.partition(":")[0], _wwid_of(storage.base)
         options |= {"vgname": storage.vgname, "shared": "1" if storage.shared else "", "base": f"{base}:{wwid}" if wwid else ""}
         if storage.base and not wwid:
-            work.note("import-base", key, at, f"storage {storage.id} is taken without its base, which names no LUN", severity=Severity.INFO)
+            imported.note(
+                "import-base", key, position, f"storage {storage.id} is taken without its base, which names no LUN", severity=Severity.INFO
+            )
     elif storage.type == "iscsi":
         options |= {"target": storage.target, "portals": storage.portal}
         if luns.get(storage.id):
             options |= {"multipath": "1", "wwids": ",".join(sorted(luns[storage.id]))}
     else:
         message = f"storage {storage.id} is skipped: Pathmesh does not manage storages of type {storage.type}"
-        work.note("import-storage", "", at, message, severity=Severity.INFO)
+        imported.note("import-storage", "", position, message, severity=Severity.INFO)
         return
     present = document.get(key, {}).get("type", storage.type)
     if present != storage.type:
-        work.note("import-storage", key, at, f"storage {storage.id} is there already, with the type {present}, and that holds")
+        imported.note("import-storage", key, position, f"storage {storage.id} is there already, with the type {present}, and that holds")
         return
-    work.sections[key] = {name: value for name, value in options.items() if value}
-    work.places |= {(key, name): at for name in options}
+    imported.sections[key] = {name: value for name, value in options.items() if value}
+    imported.places |= {(key, name): position for name in options}
 
 
 def _luns_below(storages: tuple[ProxmoxStorage, ...]) -> dict[str, set[str]]:
-    """The LUNs of each storage on which volume groups stand."""
-    found: dict[str, set[str]] = {}
+    """Return, by base storage, the LUNs that carry volume groups."""
+    luns: dict[str, set[str]] = {}
     for storage in storages:
         if storage.type == "lvm" and (wwid := _wwid_of(storage.base)):
-            found.setdefault(storage.base.partition(":")[0], set()).add(wwid)
-    return found
+            luns.setdefault(storage.base.partition(":")[0], set()).add(wwid)
+    return luns
 
 
 def _wwid_of(base: str) -> str:

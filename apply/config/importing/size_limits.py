@@ -1,4 +1,4 @@
-"""What of a file is too much, found before anything is made of it: a refusal must cost no more than a look."""
+"""Size limits for imported files. They are checked before the import, so that rejecting a file is cheap."""
 
 import re
 
@@ -13,18 +13,18 @@ _WWID = re.compile(r"^[ \t]*wwid:?[ \t]+\"?([^\s\"]+)", re.MULTILINE)
 
 
 def check_size(text: str) -> None:
-    """Raise UsageError `too-many-luns` or `file-too-long` for a file that is beyond what a configuration can hold.
+    """Raise UsageError `too-many-luns` or `file-too-long` if the file exceeds what a configuration can contain.
 
-    Counted are the LUNs that have a section. Files that a host keeps may name many more that are long gone.
+    Only LUNs with a section are counted. A host's state files may list many more LUNs that no longer exist.
     """
-    most = limit("wwid_sections")
-    if sum(1 for _ in _BLOCK.finditer(text)) > most:
+    max_luns = limit("wwid_sections")
+    if sum(1 for _ in _BLOCK.finditer(text)) > max_luns:
         wwids: set[str] = set()
-        for found in _WWID.finditer(text):
-            wwids.add(found[1])
-            if len(wwids) > most:
-                line = text.count("\n", 0, found.start(1)) + 1
-                message = f"line {line}: more than {most} LUNs; {shown(found[1])} is the first that is too much"
+        for match in _WWID.finditer(text):
+            wwids.add(match[1])
+            if len(wwids) > max_luns:
+                line = text.count("\n", 0, match.start(1)) + 1
+                message = f"line {line}: more than {max_luns} LUNs; {shown(match[1])} is the first that is too much"
                 raise UsageError(message, code="too-many-luns", hint="a host carries no more; leave out those that are gone")
     lines = text.count("\n")
     if lines > limit("import_lines"):
@@ -34,12 +34,12 @@ def check_size(text: str) -> None:
 
 def check_sections(text: str) -> None:
     """Raise InvalidText for a multipath.conf whose sections are nested too deeply for the import, which recurses once per level."""
-    most = limit("nesting_depth")
+    max_depth = limit("nesting_depth")
     chains: list[tuple[Statement, ...]] = [(section,) for section in read(text).sections()]
-    for _ in range(most):
+    for _ in range(max_depth):
         chains = [(*chain, section) for chain in chains for section in chain[-1].sections()]
     if chains:
         # A valid file has two levels, so the section on the second level is the first that should have been closed.
         unclosed, too_deep = chains[0][1], chains[0][-1]
         hint = f"Check whether the section {shown(unclosed.keyword)} in line {unclosed.line} lacks its closing brace"
-        raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {most} levels)")], hint=hint)
+        raise InvalidText([Issue(too_deep.line, f"sections are nested too deeply (more than {max_depth} levels)")], hint=hint)
