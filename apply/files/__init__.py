@@ -1,1 +1,1 @@
-"""The files of multipath-tools on this host: rendered, installed, recognised."""
+"""The files of multipath-tools on this host: rendering them, installing them, and recognizing those that Pathmesh manages."""

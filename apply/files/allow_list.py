@@ -1,7 +1,7 @@
-"""What multipathd's allow-list file says. Pure.
+"""The format of multipathd's allow-list file (`wwids`). This module does no I/O.
 
-A line is `/WWID/` from column 0; anything after the second slash is ignored, and `multipath -w` disables a line by turning its first slash
-into `#`. The tools never turn one back: they append. (libmultipath/wwids.c)
+A line is `/WWID/`, starting in column 0. Anything after the second slash is ignored. `multipath -w` disables a line by replacing
+its first slash with `#`. The tools never re-enable a line and append a new one instead. Source: libmultipath/wwids.c.
 """
 
 import hashlib
@@ -21,7 +21,7 @@ HEADER = (
 
 @dataclass(frozen=True)
 class Addition:
-    """What allows more LUNs: the bytes to append, and disabled lines to enable in place, WWID to offset."""
+    """A change that allows more LUNs: the bytes to append, and the offsets by WWID of disabled lines to enable in place."""
 
     payload: bytes = b""
     enable: Mapping[str, int] = field(default_factory=dict)
@@ -32,7 +32,7 @@ class Addition:
 
 @dataclass(frozen=True)
 class AllowList:
-    """One reading of the file; `content` is its bytes, empty if it is absent."""
+    """A snapshot of the file. `content` is empty if the file does not exist."""
 
     content: bytes
 
@@ -47,10 +47,10 @@ class AllowList:
         return hashlib.sha256(self.content).hexdigest()
 
     def addition(self, wwids: Collection[str]) -> Addition:
-        """What allows `wwids`; those that are allowed already are left out.
+        """Return the change that allows `wwids`, skipping those that are already allowed.
 
-        The first disabled line of a WWID is enabled, so that a file does not grow by a dead line each time a LUN comes and goes. Only one
-        that holds nothing else: with more behind it, it is somebody's note.
+        The first disabled line of a WWID is re-enabled, so that the file does not grow each time a LUN is added and removed. A line
+        with text after the WWID is not reused, because it is someone's comment.
         """
         missing = set(wwids) - self.active
         if not missing:
@@ -69,17 +69,17 @@ class AllowList:
 
 @lru_cache(maxsize=1)
 def _active(content: bytes) -> frozenset[str]:
-    """An apply reads the file before each of its steps."""
+    """Return the active WWIDs. The result is cached because an apply reads the file before each of its steps."""
     return frozenset(intern(wwid) for _, wwid in active_lines(content))
 
 
 def active_lines(content: bytes) -> Iterator[tuple[int, str]]:
-    """Offset and WWID of each active line. Bytes that are no UTF-8 stay distinguishable, so they never equal a managed WWID."""
+    """Yield the offset and WWID of each active line. Invalid UTF-8 is escaped, so it never equals a managed WWID."""
     return _lines(content, b"/")
 
 
 def with_marks(content: bytes, offsets: Collection[int], mark: bytes) -> bytes:
-    """The content with this first byte in the lines at `offsets`; those beyond its end are left out."""
+    """Return the content with `mark` as the first byte of the lines at `offsets`. Offsets past the end are ignored."""
     changed = bytearray(content)
     for offset in offsets:
         if offset < len(changed):

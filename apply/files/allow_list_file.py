@@ -1,7 +1,7 @@
-"""multipathd's allow-list file: read, allow, disable; always in place and under the tools' own lock.
+"""Access to multipathd's allow-list file, which is always modified in place and under the lock that multipath-tools uses.
 
-The tools append at any time and take an fcntl write lock, for which they wait up to 30 s; a file renamed over the old one would
-lose what a waiting process appends to it. So this module never renames. Format and lock: libmultipath/wwids.c and file.c.
+The tools may append at any time. They take an fcntl write lock and wait up to 30 s for it. Renaming a new file over the old one
+would lose the lines that a waiting process appends, so this module never renames. Format and lock: libmultipath/wwids.c and file.c.
 """
 
 import asyncio
@@ -24,8 +24,11 @@ LOCK_SECONDS = 30.0
 """How long to wait for the lock, as the tools do."""
 _POLL_SECONDS = 0.02
 _FLOCK = struct.Struct("hhqqi0q")
-"""struct flock, for a lock of the open file description: it excludes the tools' own lock like any other, and does not vanish when some
-other part of this process closes the same file, as a plain fcntl lock does."""
+"""struct flock, for an open file description (OFD) lock.
+
+An OFD lock excludes the tools' lock like any other. Unlike a plain fcntl lock, it survives when another part of this process closes
+the same file.
+"""
 
 Result = TypeVar("Result")
 
@@ -35,11 +38,11 @@ class WwidsError(UnavailableError):
 
 
 class WwidsChanged(Exception):
-    """The file is no longer what the caller had read; nothing was written."""
+    """The file changed since the caller read it. Nothing was written."""
 
 
 def read(path: Path) -> AllowList:
-    """The file as it is now; an absent one allows nothing."""
+    """Return the current contents of the file. A missing file allows nothing."""
     try:
         return AllowList(path.read_bytes())
     except FileNotFoundError:
@@ -49,10 +52,11 @@ def read(path: Path) -> AllowList:
 
 
 async def append(path: Path, before: AllowList, wwids: Collection[str], *, wait: float = LOCK_SECONDS) -> Addition:
-    """Allow `wwids` in the file that `before` was read from; returns what was added, durable.
+    """Allow `wwids` in the file that `before` was read from, and return the addition once it is durable.
 
-    Raises WwidsChanged if somebody else wrote since: the caller reads again and decides anew whose line is whose. A file that is absent is
-    created with the tools' header and mode 0600. Raises WwidsError; what got into the file before the fault is taken back if it can be.
+    A missing file is created with the tools' header and mode 0600. Raise WwidsChanged if another process has written since: the
+    caller must read the file again and redetermine which lines it owns. Raise WwidsError on failure, after undoing a partial write
+    if possible.
     """
     addition = before.addition(wwids)
     if addition:
@@ -61,14 +65,14 @@ async def append(path: Path, before: AllowList, wwids: Collection[str], *, wait:
 
 
 async def cut(path: Path, before: AllowList, size: int, *, wait: float = LOCK_SECONDS) -> None:
-    """Cut the file that `before` was read from to its first `size` bytes, durably. Raises WwidsChanged and WwidsError like `append`."""
+    """Durably truncate the file that `before` was read from to `size` bytes. Raise the same errors as `append_to_allow_list`."""
     await _locked(path, wait, lambda fd: _cut(fd, before.content, size))
 
 
 async def disable(path: Path, wwids: Collection[str], *, wait: float = LOCK_SECONDS) -> frozenset[str]:
-    """Disable the first active line of each of `wwids` and return those that had one; durable before it returns. Raises WwidsError.
+    """Durably disable the first active line of each of `wwids`, and return the WWIDs that had one. Raise WwidsError on failure.
 
-    Only the first: a second line for the same WWID was written by somebody who wants it allowed whatever we do.
+    A second line for the same WWID is left alone. Someone else added it to keep the LUN allowed regardless of Pathmesh.
     """
     if not wwids or not path.exists():
         return frozenset()
@@ -76,7 +80,7 @@ async def disable(path: Path, wwids: Collection[str], *, wait: float = LOCK_SECO
 
 
 def _append(fd: int, before: bytes, addition: Addition) -> None:
-    """The lines that are enabled go first: a new one that breaks off then still shows whose it is."""
+    """Enable existing lines first and append afterwards, so that the owner of a partially written line can still be determined."""
     if _content(fd) != before:
         raise WwidsChanged
     try:
@@ -109,7 +113,7 @@ def _disable(fd: int, wwids: Collection[str]) -> frozenset[str]:
 
 
 def _mark(fd: int, offsets: Iterable[int], mark: bytes) -> None:
-    """Enable or disable lines: one byte each, so that nothing else moves."""
+    """Enable or disable lines by overwriting one byte each, so that no other content moves."""
     for offset in offsets:
         _write(fd, mark, offset)
 
@@ -130,15 +134,15 @@ def _write(fd: int, data: bytes, offset: int) -> None:
 
 
 async def _locked(path: Path, wait: float, work: Callable[[int], Result]) -> Result:
-    """Run `work` on the open file under the write lock, in a thread; the lock itself is waited for here, where a cancellation ends it."""
+    """Run `work` on the open file in a thread, under the write lock. The wait for the lock is on the event loop and is cancellable."""
     try:
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
-        fresh = not path.exists()
+        is_new = not path.exists()
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             async with _lock(path, fd, wait):
                 result = await uninterrupted(work, fd)
-            if fresh:
+            if is_new:
                 await uninterrupted(atomic_file.sync_directory, path.parent)
             return result
         finally:

@@ -1,8 +1,8 @@
-"""The configuration files of ours in multipath's conf.d: installed whole or not at all, and never over somebody else's.
+"""Atomic installation of Pathmesh's drop-in files in multipath's conf.d. A foreign file is never overwritten.
 
-multipathd reads every name that ends in `.conf`, hidden ones too, so the temporary name ends in `.tmp`. A file is ours only if it carries
-our marker and its bytes are what we last wrote; one that was edited since belongs to the editor. Copies of the last verified ones are
-kept in the state directory, for going back.
+multipathd reads every name that ends in `.conf`, including hidden ones, so temporary names end in `.tmp`. A file counts as managed
+only if it has Pathmesh's marker and the bytes that Pathmesh last wrote. A file that was edited since then is foreign. Copies of the
+last verified files are saved in the state directory for rollback.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ Reach = Callable[[str], None]
 
 
 class WriteFailed(UnavailableError):
-    """A file of the configuration cannot be read, written or removed."""
+    """A configuration file cannot be read, written or removed."""
 
     def __init__(self, path: Path, error: OSError) -> None:
         hint = _HINTS.get(error.errno or 0, "check the directory and the disk")
@@ -36,40 +36,40 @@ class WriteFailed(UnavailableError):
 
 
 class DropIns:
-    """The files in one conf.d directory, with their kept copies in `kept_dir`."""
+    """The drop-ins in one conf.d directory, with their rollback copies in `backup_dir`."""
 
-    def __init__(self, conf_dir: Path, kept_dir: Path) -> None:
+    def __init__(self, conf_dir: Path, backup_dir: Path) -> None:
         self.conf_dir = conf_dir
-        self.kept_dir = kept_dir
+        self.kept_dir = backup_dir
         self._prepared: dict[tuple[str, RenderedFile], Path] = {}
 
     def current(self) -> dict[str, bytes]:
-        """Name and bytes of those that are there."""
+        """Return the bytes of the installed drop-ins, by name."""
         return {name: file.content for name, file in self.present().items()}
 
     def present(self) -> dict[str, RenderedFile]:
-        """Those that are there."""
+        """Return the installed drop-ins, by name."""
         return _read_all(self.conf_dir)
 
     def kept(self) -> dict[str, RenderedFile]:
-        """The copies for going back, as far as they can be found: whether they are the right ones is for their hashes to say."""
+        """Return the rollback copies that exist. The caller must verify them against their hashes."""
         return _read_all(self.kept_dir)
 
     def prepare(self, files: Iterable[tuple[str, RenderedFile]]) -> None:
-        """Have these wait under temporary names, so that `install` and `restore` need no room for them. Raises WriteFailed."""
+        """Stage the files under temporary names, so that `install` and `restore` need no disk space. Raise WriteFailed on failure."""
         self.clear_temporaries()
         present = self.present()
         for number, (name, file) in enumerate(dict.fromkeys(files)):
-            path, beside = self.conf_dir / name, self.conf_dir / f"{name}.{number}"
+            path, staging_path = self.conf_dir / name, self.conf_dir / f"{name}.{number}"
             try:
                 atomic_file.make_directory(self.conf_dir, 0o755)
-                linked = _linked(path, beside) if present.get(name) == file else None
-                self._prepared[name, file] = linked or atomic_file.prepare(beside, file.content, file.mode)
+                linked = _linked(path, staging_path) if present.get(name) == file else None
+                self._prepared[name, file] = linked or atomic_file.prepare(staging_path, file.content, file.mode)
             except OSError as error:
                 raise WriteFailed(path, error) from error
 
     def install(self, name: str, wanted: RenderedFile, reach: Reach) -> None:
-        """Put one file in place atomically; durable before return. Raises WriteFailed naming the path."""
+        """Install one file atomically and durably. Raise WriteFailed, with the path, on failure."""
         path = self.conf_dir / name
         try:
             atomic_file.make_directory(self.conf_dir, 0o755)
@@ -84,7 +84,7 @@ class DropIns:
         reach("apply.install.renamed")
 
     def remove(self, name: str) -> None:
-        """Remove one file; an absent one is fine. Raises WriteFailed."""
+        """Remove one file if it exists. Raise WriteFailed on failure."""
         try:
             (self.conf_dir / name).unlink(missing_ok=True)
             if self.conf_dir.is_dir():
@@ -93,21 +93,21 @@ class DropIns:
             raise WriteFailed(self.conf_dir / name, error) from error
 
     def keep(self, files: Mapping[str, RenderedFile]) -> None:
-        """Make `files` the copies for going back, and only them; durable before return. Raises WriteFailed."""
+        """Durably replace the set of rollback copies with `files`. Raise WriteFailed on failure."""
         _replace_all(self.kept_dir, files)
 
     def restore(self, files: Mapping[str, RenderedFile]) -> None:
-        """Put `files` in place, and only them; durable before return. Raises WriteFailed."""
+        """Durably install `files` and remove the other drop-ins. Raise WriteFailed on failure."""
         present = self.present()
         for name in NAMES:
             if name in files and files[name] != present.get(name):
                 self.install(name, files[name], lambda _: None)
-        for name in reversed(NAMES):  # the names of others last: the main file would take them away
+        for name in reversed(NAMES):  # the friendly names go last: without them, the main file would rename those maps
             if name not in files:
                 self.remove(name)
 
     def clear_temporaries(self) -> None:
-        """Remove what was prepared and not needed, and what an interrupted installation left."""
+        """Remove unused staged files and the leftovers of an interrupted installation."""
         self._prepared.clear()
         with contextlib.suppress(OSError):
             for name in filter(_TEMPORARY.fullmatch, os.listdir(self.conf_dir)):  # noqa: PTH208
@@ -116,7 +116,7 @@ class DropIns:
 
 
 def _linked(path: Path, beside: Path) -> Path | None:
-    """A second, temporary name of a file, which takes no room; None if the file system has none to give."""
+    """Create a temporary hard link to a file, which needs no disk space. Return None if the link cannot be created."""
     link = beside.with_name(beside.name + atomic_file.TEMPORARY_SUFFIX)
     try:
         link.hardlink_to(path)

@@ -1,7 +1,8 @@
-"""The file that keeps the names of maps which are nobody's configuration: those that multipathd counted up itself (`mpatha`).
+"""The drop-in that preserves the names that multipathd generated (`mpatha`) for maps that are not configured.
 
-Our pins take such names away, for they are one host's alone. What uses them there (fstab, a virtual machine) goes by them all the same, so
-a host that has them keeps them: by an alias each, and by nothing else. The file is read before all others, so whoever names a map wins.
+Pathmesh pins `user_friendly_names no`, because such names are specific to one host. That would rename the maps although fstab or a
+virtual machine may still use them. A host therefore keeps each existing name as an alias, with no other settings. This drop-in is
+read before all others, so any other alias for the map takes precedence.
 """
 
 import re
@@ -18,44 +19,44 @@ _ON = ("yes", "1", "on")
 
 
 def friendly_names_file(names: Mapping[str, str]) -> RenderedFile:
-    """The file that gives these names, by WWID."""
+    """Render the drop-in for these names, given by WWID."""
     about = "# Names of maps that are not configured here. A name that any other file gives goes before.\n"
     blocks = "".join(f"\tmultipath {{\n\t\twwid {quote(wwid)}\n\t\talias {quote(name)}\n\t}}\n" for wwid, name in sorted(names.items()))
     return RenderedFile(headed(f"{about}multipaths {{\n{blocks}}}\n"), 0o644)
 
 
 def names_in(text: str) -> dict[str, str]:
-    """The names that such a file gives, by WWID."""
+    """Return the aliases that a configuration text sets, by WWID."""
     return {wwid: values["alias"] for wwid, values in read(text).luns().items() if "alias" in values}
 
 
 def names_kept(files: Mapping[str, RenderedFile]) -> dict[str, str]:
-    """The names that the file of friendly names among these gives, by WWID; none if it is not there."""
+    """Return the names, by WWID, in the friendly-names drop-in among `files`. The result is empty if there is no such file."""
     return names_in(text_of(files.get(FRIENDLY)))
 
 
 def can_be_kept(wwid: str, name: str) -> bool:
-    """Whether a configuration file can say it: device-mapper mangles other names, and an allow-list has no room for other WWIDs."""
+    """Return whether the name can be written as an alias. device-mapper mangles other names, and other WWIDs cannot be allow-listed."""
     return _NAME.fullmatch(name) is not None and name != "control" and _WWID.fullmatch(wwid) is not None
 
 
 def friendly(options: Mapping[str, str]) -> bool:
-    """Whether these settings make multipathd count up names."""
+    """Return whether these settings make multipathd generate friendly names."""
     return options.get("user_friendly_names") in _ON
 
 
 def bound_names(bindings: str) -> dict[str, str]:
-    """The names in a `bindings` file, by WWID: a line is `NAME WWID`, the first one of each holds. (libmultipath/alias.c)"""
+    """Return the names in a `bindings` file by WWID. A line is `NAME WWID`, and the first use of each wins (libmultipath/alias.c)."""
     names: dict[str, str] = {}
-    taken = set()
+    used_names = set()
     for line in bindings.splitlines():
         words = line.partition("#")[0].split()
-        if len(words) >= 2 and words[0] not in taken:
-            taken.add(words[0])
+        if len(words) >= 2 and words[0] not in used_names:
+            used_names.add(words[0])
             names.setdefault(words[1], words[0])
     return names
 
 
 def named_by(texts: Iterable[str]) -> dict[str, str]:
-    """The names that these files give together, by WWID; later ones win."""
+    """Return the aliases that these texts set together, by WWID. Later texts take precedence."""
     return {wwid: name for text in texts for wwid, name in names_in(text).items()}

@@ -1,7 +1,8 @@
-"""The top of each file of ours: who writes it, what it was made from, and a checksum. Pure.
+"""The header of each managed file: a marker, the configuration digest, and a checksum. This module does no I/O.
 
-The digest names the configuration, and stays when somebody edits the file. The checksum is of all the rest of the file: one in which it is
-right is what Pathmesh wrote, whatever is remembered of it. Files of older versions have none, until their content changes.
+The digest identifies the configuration and survives a manual edit of the file. The checksum covers all the rest of the file, so a
+valid checksum shows that Pathmesh wrote the file even if no record of it remains. Files from older versions have no checksum until
+their content changes.
 """
 
 import hashlib
@@ -14,32 +15,32 @@ _CHECKSUM = re.compile(rb"^# sha256 ([0-9a-f]{64})\n(?=\n)", re.MULTILINE)
 
 
 def headed(text: str, digest: str = "") -> bytes:
-    """A file with this text; `digest` names the configuration, if it follows from that."""
+    """Return `text` with a header. Pass the configuration's `digest` if the text is derived from the configuration."""
     return _sealed((_FIRST + (f"# digest {digest}\n" if digest else "")).encode(), text.encode())
 
 
 def is_ours(content: bytes) -> bool:
-    """Whether a file carries the marker of files that are written here."""
+    """Return whether a file begins with Pathmesh's marker."""
     return content.startswith(MARKER.encode())
 
 
 def is_intact(content: bytes) -> bool:
-    """Whether a file is, byte for byte, what Pathmesh wrote; False if it does not tell."""
+    """Return whether a file is exactly as Pathmesh wrote it. A file without a checksum is not considered intact."""
     head, blank, text = content.partition(b"\n\n")
-    found = _CHECKSUM.search(head + blank)
-    return is_ours(content) and found is not None and _sealed(head[: found.start()], text) == content
+    checksum = _CHECKSUM.search(head + blank)
+    return is_ours(content) and checksum is not None and _sealed(head[: checksum.start()], text) == content
 
 
 def body(content: bytes) -> bytes:
-    """What multipathd reads of one of our files: all behind the header. Another file is returned as it is."""
+    """Return a managed file without its header. Any other file is returned unchanged."""
     return content.partition(b"\n\n")[2] if is_ours(content) else content
 
 
 def with_body(content: bytes, text: str) -> bytes:
-    """One of our files with another text behind its header."""
+    """Return a managed file with its body replaced by `text`, and its checksum, if it has one, updated."""
     head = content.partition(b"\n\n")[0] + b"\n\n"
-    found = _CHECKSUM.search(head)
-    return _sealed(head[: found.start()], text.encode()) if found else head + text.encode()
+    checksum = _CHECKSUM.search(head)
+    return _sealed(head[: checksum.start()], text.encode()) if checksum else head + text.encode()
 
 
 def _sealed(lines: bytes, text: bytes) -> bytes:

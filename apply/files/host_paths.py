@@ -1,4 +1,4 @@
-"""Where things are on this host."""
+"""The locations of multipath's files, and of related files, on this host."""
 
 import hashlib
 from dataclasses import dataclass
@@ -9,9 +9,10 @@ from apply.files.render import MAIN, NAMES
 
 @dataclass(frozen=True)
 class HostPaths:
-    """`etc_dir` is multipath's (with `wwids` and `conf.d`), `state_dir` ours; `mapper` and `sysfs` are the kernel's.
+    """The paths on one host.
 
-    `fstab` says what the host cannot boot without, and `machine_id` which one it is.
+    `etc_dir` is multipath's directory (with `wwids` and `conf.d`) and `state_dir` is Pathmesh's. `mapper` and `sysfs` are provided
+    by the kernel. `fstab` lists what the host needs to boot, and `machine_id` identifies the host.
     """
 
     etc_dir: Path
@@ -23,7 +24,7 @@ class HostPaths:
 
     @property
     def conf_dir(self) -> Path:
-        """Where the drop-ins go."""
+        """The directory of the drop-ins."""
         return self.etc_dir / "conf.d"
 
     @property
@@ -33,17 +34,17 @@ class HostPaths:
 
     @property
     def written(self) -> Path:
-        """What we have written here, for a node that does not know it any more."""
+        """The ownership file, which records what Pathmesh wrote in case the node's database is lost."""
         return self.etc_dir / "pathmesh-written.json"
 
     @property
     def bindings(self) -> Path:
-        """Where multipathd keeps the names that it counted up itself."""
+        """The file in which multipathd stores the friendly names that it generated."""
         return self.etc_dir / "bindings"
 
     @property
     def main_conf(self) -> Path:
-        """The file that multipathd reads before the drop-ins: `/etc/multipath.conf` beside `/etc/multipath`."""
+        """The file that multipathd reads before the drop-ins: `/etc/multipath.conf` next to `/etc/multipath`."""
         return self.etc_dir.with_name(self.etc_dir.name + ".conf")
 
     @property
@@ -52,30 +53,30 @@ class HostPaths:
         return self.state_dir / "dropins"
 
     def read_bindings(self) -> str:
-        """The text of `bindings`; empty if it cannot be read."""
+        """Return the text of `bindings`, or "" if it cannot be read."""
         return _text(self.bindings)
 
     def read_fstab(self) -> str:
-        """The text of `fstab`; empty if it cannot be read."""
+        """Return the text of `fstab`, or "" if it cannot be read."""
         return _text(self.fstab)
 
     def later_files(self) -> dict[str, str]:
-        """Path and text of the drop-ins of others that are read after our main file, and so override it."""
+        """Return the text, by path, of the foreign drop-ins that are read after the managed main file and so override it."""
         return {str(path): _text(path) for path in self._drop_ins() if path.name > MAIN and path.name not in NAMES}
 
     def files_of_others(self) -> dict[str, str]:
-        """Path and text of every file that multipathd reads but ours, in its order."""
+        """Return the text, by path, of every foreign file that multipathd reads, in reading order."""
         return {str(path): _text(path) for path in (self.main_conf, *self._drop_ins()) if path.name not in NAMES}
 
     def fingerprint(self) -> str:
-        """A hash over every file that multipathd reads; equal hashes = rereading would change nothing."""
+        """Return a hash of all files that multipathd reads. While it is unchanged, rereading them would change nothing."""
         digest = hashlib.sha256()
         for path in (self.main_conf, *self._drop_ins()):
             digest.update(f"{path.name}\0{_text(path)}\0".encode("utf-8", "surrogateescape"))
         return digest.hexdigest()
 
     def _drop_ins(self) -> list[Path]:
-        """As multipathd picks them: every name that ends in `.conf`, hidden ones too, in byte order."""
+        """Return the drop-ins as multipathd selects them: every name that ends in `.conf`, including hidden ones, in byte order."""
         try:
             return sorted(path for path in self.conf_dir.iterdir() if path.name.endswith(".conf"))
         except OSError:

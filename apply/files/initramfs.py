@@ -1,11 +1,11 @@
-"""Whether the copy of multipath's files in the initramfs is still what is on this host, by time stamps, and enough to find the root.
+"""Checks that the initramfs has a current copy of multipath's files, by time stamp, and that it can find the root device.
 
-With multipath-tools-boot the initramfs holds a copy of the allow-list (and of what else its hook copies), and the maps that the boot needs
-are made by that copy. It is never rebuilt here: that is for a person to do when it suits. A file of ours is written only when its content
-changes, so one that is newer than the image is another one there.
+With multipath-tools-boot, the initramfs contains a copy of the allow-list and of whatever else its hook copies. The maps needed for
+booting are created from that copy. Pathmesh never rebuilds the image, so that an admin can choose the time. A managed file is
+written only when its content changes, so a file that is newer than the image differs from the image's copy.
 
-Debian's hook leaves the drop-ins out. So an alias that only they give is not there when the root is mounted: a kernel that is told to mount
-it by that name does not find it.
+Debian's hook omits the drop-ins. An alias that is defined only in a drop-in therefore does not exist when the root file system is
+mounted, and a kernel that is told to mount it by that name cannot find it.
 """
 
 import os
@@ -19,12 +19,12 @@ from store.codes.host import BOOT_NAME, INITRAMFS_STALE
 
 _HOOK = "usr/share/initramfs-tools/hooks/multipath"
 _BOOT_FILES = ("boot/grub/grub.cfg", "etc/kernel/cmdline", "proc/cmdline")
-"""What the kernel is told at the next boot, and was at the last."""
+"""The files with the kernel command lines of the next boot and of the last one."""
 _ROOT = re.compile(r"""\broot=/dev/mapper/([^\s"']+?)(?:-part[0-9]+)?(?=["'\s]|$)""")
 
 
 class Initramfs:
-    """The image of the running kernel. `root` is where /boot and /usr are found."""
+    """The initramfs image of the running kernel. `root` is the directory that contains /boot and /usr."""
 
     def __init__(self, paths: HostPaths, root: Path = Path("/"), release: str = os.uname().release) -> None:
         self._paths = paths
@@ -33,7 +33,7 @@ class Initramfs:
         self._image = root / "boot" / f"initrd.img-{release}"
 
     def notes(self) -> list[str]:
-        """What is worth knowing, each starting with its code; none if there is no such copy. Blocks: not for the event loop."""
+        """Return warnings, each prefixed with its code. There are none without the multipath hook or an image. This call blocks."""
         try:
             hook, built = self._hook.read_bytes(), self._image.stat().st_mtime_ns
         except OSError:
@@ -52,26 +52,26 @@ class Initramfs:
         return [f"{INITRAMFS_STALE}: {self._image} holds an older {' and '.join(changed)}; when it suits: update-initramfs -u"]
 
     def _nameless(self, built: int) -> list[str]:
-        """Names by which the root is looked for, and that the image does not have."""
-        there = set(bound_names(self._paths.read_bindings()).values())
+        """Return a warning for each map name in a `root=` argument that the image does not define."""
+        in_image = set(bound_names(self._paths.read_bindings()).values())
         if _written(self._paths.main_conf) <= built:
-            there.update(names_in(_text(self._paths.main_conf)).values())
-        given = {name: wwid for path in self._drop_ins() for wwid, name in names_in(_text(path)).items() if name not in there}
+            in_image.update(names_in(_text(self._paths.main_conf)).values())
+        drop_in_only = {name: wwid for path in self._drop_ins() for wwid, name in names_in(_text(path)).items() if name not in in_image}
         wanted = {name: file for file in _BOOT_FILES for name in _ROOT.findall(_text(self._root / file))}
         return [
-            f"{BOOT_NAME}: /{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {given[name]}"
+            f"{BOOT_NAME}: /{file} has root=/dev/mapper/{name}, and {self._image} does not know that name of {drop_in_only[name]}"
             for name, file in sorted(wanted.items())
-            if name in given
+            if name in drop_in_only
         ]
 
     def _drop_ins(self) -> Iterator[Path]:
-        """The directory, whose time moves when a file goes, and the files in it."""
+        """Yield the drop-ins and their directory, whose modification time changes when a file is removed."""
         yield self._paths.conf_dir
         yield from self._paths.conf_dir.glob("*.conf")
 
 
 def _text(path: Path) -> str:
-    """What a file holds; nothing if it cannot be read."""
+    """Return the text of a file, or "" if it cannot be read."""
     try:
         return path.read_text(errors="replace")
     except OSError:
@@ -79,7 +79,7 @@ def _text(path: Path) -> str:
 
 
 def _written(path: Path) -> int:
-    """When it was written last (unix nanoseconds); 0 if it is not there."""
+    """Return the modification time in Unix nanoseconds, or 0 if the file does not exist."""
     try:
         return path.stat().st_mtime_ns
     except OSError:

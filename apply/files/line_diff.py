@@ -1,7 +1,7 @@
-"""Unified differences of long texts that are made of small pieces, such as the sections of LUNs.
+"""Unified diffs of long texts that consist of small keyed chunks, such as the sections of LUNs.
 
-Pieces are laid beside each other by their keys, and only lines within one are compared: so the time grows with the text alone. (`difflib`
-by itself compares equal lines of all LUNs with each other, for half a minute if an option of 4,000 changes.)
+Chunks are aligned by key, and lines are compared only within a chunk, so the time is linear in the size of the text. On its own,
+`difflib` compares the equal lines of all LUNs with each other, which takes half a minute if one option of 4,000 LUNs changes.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,18 +9,18 @@ from difflib import SequenceMatcher
 from typing import NamedTuple
 
 _CONTEXT = 3
-"""Lines around a change that are shown with it."""
+"""The number of context lines around a change."""
 
 
 class Piece(NamedTuple):
-    """Some lines that belong together, without their ends. No two pieces of a text have the same key."""
+    """Consecutive lines, without line endings. The key is unique within a text."""
 
     key: object
     lines: Sequence[str]
 
 
 class _Opcode(NamedTuple):
-    """As `difflib` has them: what is done to the lines of the old text to get those of the new one."""
+    """An opcode in `difflib`'s format: one step that turns lines of the old text into lines of the new one."""
 
     tag: str
     old_start: int
@@ -30,7 +30,7 @@ class _Opcode(NamedTuple):
 
 
 class _Aligned(SequenceMatcher[str]):
-    """A comparison that was made already; `difflib` makes hunks of it."""
+    """A matcher with precomputed opcodes, which lets `difflib` group them into hunks."""
 
     def __init__(self, opcodes: Sequence[_Opcode]) -> None:
         super().__init__()
@@ -41,19 +41,19 @@ class _Aligned(SequenceMatcher[str]):
 
 
 def unified(before: Sequence[Piece], after: Sequence[Piece], old_name: str, new_name: str) -> Iterator[str]:
-    """The lines of the difference, without their ends; none if the texts are equal."""
+    """Yield the lines of the diff without line endings. Yield nothing if the texts are equal."""
     old: list[str] = []
     new: list[str] = []
     opcodes: list[_Opcode] = []
     for first, second in _beside(before, after):
-        at, to = len(old), len(new)
+        old_offset, new_offset = len(old), len(new)
         old += first
         new += second
         if first == second:
-            _add(opcodes, _Opcode("equal", at, len(old), to, len(new)))
+            _add(opcodes, _Opcode("equal", old_offset, len(old), new_offset, len(new)))
             continue
         for tag, old_start, old_end, new_start, new_end in SequenceMatcher(None, first, second, autojunk=False).get_opcodes():
-            _add(opcodes, _Opcode(tag, at + old_start, at + old_end, to + new_start, to + new_end))
+            _add(opcodes, _Opcode(tag, old_offset + old_start, old_offset + old_end, new_offset + new_start, new_offset + new_end))
     if any(step.tag != "equal" for step in opcodes):
         yield f"--- {old_name}"
         yield f"+++ {new_name}"
@@ -61,22 +61,22 @@ def unified(before: Sequence[Piece], after: Sequence[Piece], old_name: str, new_
 
 
 def _beside(before: Sequence[Piece], after: Sequence[Piece]) -> Iterator[tuple[Sequence[str], Sequence[str]]]:
-    """The lines of each piece in both texts; a piece that stands elsewhere in the other one goes here and comes there."""
-    places = {piece.key: place for place, piece in enumerate(after)}
+    """Yield the old and new lines of each chunk. A chunk that has moved appears as a deletion and an insertion."""
+    indexes = {chunk.key: index for index, chunk in enumerate(after)}
     done = 0
-    for piece in before:
-        place = places.get(piece.key, -1)
-        if place < done:
-            yield piece.lines, ()
+    for chunk in before:
+        index = indexes.get(chunk.key, -1)
+        if index < done:
+            yield chunk.lines, ()
             continue
-        yield from (((), new.lines) for new in after[done:place])
-        yield piece.lines, after[place].lines
-        done = place + 1
+        yield from (((), new.lines) for new in after[done:index])
+        yield chunk.lines, after[index].lines
+        done = index + 1
     yield from (((), new.lines) for new in after[done:])
 
 
 def _add(opcodes: list[_Opcode], step: _Opcode) -> None:
-    """Add a step, to the last one if it goes on with the same."""
+    """Append an opcode, merging it into the previous one if they have the same tag."""
     if opcodes and opcodes[-1].tag == step.tag:
         last = opcodes.pop()
         step = _Opcode(step.tag, last.old_start, step.old_end, last.new_start, step.new_end)
@@ -97,6 +97,6 @@ def _hunks(old: Sequence[str], new: Sequence[str], opcodes: Sequence[_Opcode]) -
 
 
 def _range(start: int, end: int) -> str:
-    """Lines as diff(1) tells them: the first and how many; of none the one before."""
+    """Format a range as diff(1) does: the first line and the count. An empty range names the preceding line."""
     count = end - start
     return str(start + 1) if count == 1 else f"{start + (count > 0)},{count}"

@@ -1,4 +1,4 @@
-"""What our main file sets: worked out from a model when it is rendered, read only where one is found on the disk."""
+"""The contents of the managed main drop-in, computed from a model for rendering or parsed from an existing file."""
 
 import re
 from collections.abc import Collection, Mapping
@@ -15,8 +15,9 @@ _HEADER = re.compile(r"(?:#[ -~]{0,200}\n)+\n")
 
 @dataclass(frozen=True)
 class MainFile:
-    """Keyword to value as multipath.conf takes them: of `defaults`, of each LUN's own section by WWID, `wwid` and `alias` included, and of
-    `overrides`.
+    """The multipath.conf values, by keyword, of `defaults`, of each LUN's section, and of `overrides`.
+
+    `luns` is keyed by WWID, and its sections include `wwid` and `alias`.
     """
 
     defaults: Mapping[str, str] = field(default_factory=dict)
@@ -25,21 +26,21 @@ class MainFile:
 
     @property
     def listens_to_fabric(self) -> bool:
-        """Whether multipathd is to listen to notifications of the fabric: decided at its start only."""
+        """Whether multipathd must listen for fabric notifications (FPIN). The daemon decides this only at startup."""
         return self.defaults.get("marginal_pathgroups") == "fpin"
 
     def options_of(self, wwid: str) -> dict[str, str]:
-        """What holds for one map as far as this file says: a LUN's own section goes before `overrides`, and that before `defaults`."""
+        """Return this file's settings for one map. The order of precedence is the LUN's section, `overrides`, `defaults`."""
         return {**self.defaults, **self.overrides, **self.luns.get(wwid, {})}
 
     def without_aliases(self, wwids: Collection[str]) -> "MainFile":
-        """The same, but these LUNs are named by their WWIDs."""
-        named = self.luns.keys() & wwids
-        bare = {wwid: {keyword: value for keyword, value in self.luns[wwid].items() if keyword != "alias"} for wwid in named}
+        """Return a copy in which these LUNs have no alias and so are named by their WWIDs."""
+        affected = self.luns.keys() & wwids
+        bare = {wwid: {keyword: value for keyword, value in self.luns[wwid].items() if keyword != "alias"} for wwid in affected}
         return replace(self, luns={**self.luns, **bare}) if bare else self
 
     def text(self) -> str:
-        """The file's text behind the header."""
+        """Return the text of the file, without the header."""
         lines = _section("defaults", self.defaults, "") if self.defaults else []
         lines += _section("overrides", self.overrides, "") if self.overrides else []
         if self.luns:
@@ -50,8 +51,8 @@ class MainFile:
 
 @lru_cache(maxsize=2)
 def read_main_file(text: str) -> MainFile:
-    """What the text of a main file on the disk sets, whichever version wrote it."""
-    root = read_blocks(text.partition("\n\n")[2] if _HEADER.match(text) else text)  # the header is another one after each edit
+    """Parse a main file that any version of Pathmesh wrote."""
+    root = read_blocks(text.partition("\n\n")[2] if _HEADER.match(text) else text)  # the header changes with every edit
     return MainFile(root.merged("defaults"), root.luns(), root.merged("overrides"))
 
 
@@ -60,7 +61,7 @@ _sections: ByKey[Mapping[str, str], str] = ByKey(lambda options: "\n".join(_sect
 
 @once_for_the_same
 def _exceptions(wwids: list[str]) -> str:
-    """The lines that except these LUNs from blacklists."""
+    """Return the blacklist exception lines for these LUNs."""
     return "\n".join(f"\twwid {quote(_exactly(wwid))}" for wwid in wwids)
 
 
@@ -70,5 +71,5 @@ def _section(name: str, options: Mapping[str, str], indent: str) -> list[str]:
 
 
 def _exactly(wwid: str) -> str:
-    """An extended regular expression for this WWID alone: multipathd searches for it anywhere in the string."""
+    """Return an anchored regular expression for exactly this WWID, because multipathd matches anywhere in the string."""
     return "^" + _SPECIAL_IN_ERE.sub(lambda match: "\\" + match[0], wwid) + "$"

@@ -1,7 +1,8 @@
-"""Other programs that write multipath's configuration on this host, as far as they meddle with the same things.
+"""Detection of other programs that manage the same multipath settings as Pathmesh on this host.
 
-Two owners of one setting undo each other's work. A file of another owner is told by what such programs write at its top; it counts if it
-sets a keyword or a LUN that our own file sets. One without a mark is a person's: it shows when it wins (`overridden-locally`).
+Two managers of one setting undo each other's work. Another manager's file is recognized by its header comment. It is reported if it
+sets a keyword or a LUN that Pathmesh's file also sets. A file without such a comment is assumed to be written by an admin, and is
+reported only when it takes precedence (`overridden-locally`).
 """
 
 import re
@@ -15,7 +16,7 @@ from store.codes.host import DUPLICATE_MULTIPATH_OWNER
 from store.errors import listed
 
 HEAD_BYTES = 2000
-"""Marks stand at the top of a file."""
+"""How much of the start of a file is searched for a manager's marker."""
 _MARKS = (
     (re.compile(r"^#\s*VDSM (?:REVISION|PRIVATE)", re.MULTILINE), "VDSM (oVirt)"),
     (re.compile(r"^#.*\bansible[ _-]managed\b", re.MULTILINE | re.IGNORECASE), "Ansible"),
@@ -25,27 +26,27 @@ _MARKS = (
 
 
 def owner_of(text: str) -> str:
-    """Who writes a configuration file, by the comments at its top; empty for a person."""
+    """Return the program that manages a file according to its header comments, or "" if there is none."""
     head = "\n".join(line for line in text[:HEAD_BYTES].splitlines() if line.startswith("#"))
     for mark, name in _MARKS:
-        found = mark.search(head)
-        if found is not None:
-            return name or found[1].strip(" .")
+        match = mark.search(head)
+        if match is not None:
+            return name or match[1].strip(" .")
     return ""
 
 
 def other_owners(paths: HostPaths) -> tuple[str, ...]:
-    """A note for each file of another owner that sets what our file sets, starting with its code. Reads files."""
-    ours = read(_text(paths.conf_dir / MAIN))
-    if not ours.children:
+    """Return a note, prefixed with its code, for each file of another manager that overlaps with Pathmesh's. This call blocks."""
+    managed = read(_text(paths.conf_dir / MAIN))
+    if not managed.children:
         return ()
     notes = []
     for path in _others(paths):
         text = _text(path)
         owner = owner_of(text)
-        shared = _shared(ours, read(text)) if owner else []
-        if shared:
-            both = listed(shared, 3)
+        overlap = _shared(managed, read(text)) if owner else []
+        if overlap:
+            both = listed(overlap, 3)
             notes.append(f"{DUPLICATE_MULTIPATH_OWNER}: {path} is written by {owner} and sets {both} too: let one of the two do it")
     return tuple(notes)
 
@@ -58,11 +59,11 @@ def _others(paths: HostPaths) -> Iterator[Path]:
         return
 
 
-def _shared(ours: Statement, theirs: Statement) -> list[str]:
-    """What both set: keywords of `defaults`, and LUNs."""
-    keywords = {*theirs.merged("defaults"), *theirs.merged("overrides")}
-    luns = ours.luns().keys() & theirs.luns().keys()
-    return [*sorted(ours.merged("defaults").keys() & keywords), *sorted(luns)]
+def _shared(managed: Statement, foreign: Statement) -> list[str]:
+    """Return the keywords of `defaults` and the LUNs that both files set."""
+    keywords = {*foreign.merged("defaults"), *foreign.merged("overrides")}
+    luns = managed.luns().keys() & foreign.luns().keys()
+    return [*sorted(managed.merged("defaults").keys() & keywords), *sorted(luns)]
 
 
 def _text(path: Path) -> str:

@@ -1,8 +1,8 @@
-"""What Pathmesh has written on this host, noted beside multipath's own files: it outlives the node's database and keys.
+"""The ownership file, which records what Pathmesh wrote on this host and outlives the node's database and keys.
 
-A node that joins again begins with an empty database, and one that was restored with an old one. This file still tells them which lines of
-the allow-list are ours, and which bytes of a drop-in. multipathd does not read it. It counts on the host alone that wrote it: a copy on
-another one, a damaged one or one of another version says nothing.
+A node that rejoins starts with an empty database, and a restored node with an old one. This file still identifies the managed
+allow-list lines and drop-in contents. It is stored next to multipath's files, but multipathd does not read it. It is valid only on
+the host that wrote it. A copy from another host, a damaged file and a file of another format version are ignored.
 """
 
 import hashlib
@@ -17,13 +17,13 @@ from store import atomic_file
 
 KIND = "pathmesh-written-1"
 MAX_BYTES = 8 * 1024 * 1024
-"""A record of the largest configuration has a tenth of it; a longer file is none."""
+"""The maximum valid file size. The record of the largest configuration needs a tenth of it."""
 
 
 class Written(msgspec.Struct, frozen=True):
-    """What is ours: the hash of each drop-in as it was last verified, and our lines, WWID to the name of its map.
+    """The managed items: the hash of each drop-in as last verified, and the map name of each managed allow-list line, by WWID.
 
-    `number` grows with each change, here and in the database: the greater one is the newer.
+    `number` increases with each change, in this file and in the database, so the higher number marks the newer record.
     """
 
     number: int = 0
@@ -40,13 +40,13 @@ class _File(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class WrittenRecord:
-    """The file at `path`, of the host that `machine_id` (machine-id(5)) names."""
+    """The ownership file at `path`, for the host that `machine_id` identifies (machine-id(5))."""
 
     path: Path
     machine_id: Path = Path("/etc/machine-id")
 
     def read(self) -> Written | None:
-        """What it says; None if there is none that counts here."""
+        """Return the record, or None if there is none that is valid on this host."""
         try:
             with self.path.open("rb") as file:
                 return decode_written(file.read(MAX_BYTES + 1), self._host())
@@ -54,7 +54,7 @@ class WrittenRecord:
             return None
 
     def write(self, written: Written) -> None:
-        """Replace it, durably; where nothing is ours it goes. Raises OSError."""
+        """Durably replace the record, or remove the file if nothing is managed. Raise OSError on failure."""
         if written.files or written.lines:
             atomic_file.write(self.path, encode_written(written, self._host()))
         elif self.path.exists():
@@ -62,23 +62,23 @@ class WrittenRecord:
             atomic_file.sync_directory(self.path.parent)
 
     def _host(self) -> str:
-        """A name of this host that does not tell its machine-id, as that page asks for."""
+        """Return a host identifier that does not reveal the machine ID, as machine-id(5) requires."""
         try:
-            found = self.machine_id.read_bytes().strip()
+            machine_id = self.machine_id.read_bytes().strip()
         except OSError:
-            found = b""
-        return hashlib.sha256(b"pathmesh " + found).hexdigest()[:32]
+            machine_id = b""
+        return hashlib.sha256(b"pathmesh " + machine_id).hexdigest()[:32]
 
 
 def encode_written(written: Written, host: str) -> bytes:
-    """The bytes of the file."""
+    """Return the contents of the file for a record."""
     content = msgspec.json.encode(written, order="deterministic")
     return msgspec.json.encode(_File(KIND, host, _sum(host, content), msgspec.Raw(content))) + b"\n"
 
 
 @lru_cache(maxsize=1)
 def decode_written(data: bytes, host: str) -> Written | None:
-    """Read `encode_written`'s bytes; None for those of another host, and for anything else."""
+    """Decode the output of `encode_ownership`. Return None for another host's file or any invalid data."""
     try:
         file = msgspec.json.decode(data[: MAX_BYTES + 1], type=_File)
         if len(data) > MAX_BYTES or (file.kind, file.host, file.sha256) != (KIND, host, _sum(host, bytes(file.written))):

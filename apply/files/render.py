@@ -1,10 +1,10 @@
-"""From a model to the drop-in files of /etc/multipath/conf.d, byte for byte the same on every node with the same tools.
+"""Rendering of a model into the drop-ins of /etc/multipath/conf.d, byte-identical on all nodes with the same multipath-tools.
 
 The one exception is the `recheck_wwid` default, which is left out on a host whose own files set that keyword.
 
-There is no time, host name or other local fact in them, so that an unchanged configuration is an unchanged file. The digest
-in the header changes with every edit, also with one that means nothing to multipathd: compare `body` to tell these apart. A file on a
-host keeps the header with which its content came.
+The files contain no time stamp, host name or other local data, so an unchanged configuration produces unchanged files. The digest
+in the header changes with every edit, even one that is irrelevant to multipathd. Compare the results of `strip_header` to detect
+real changes. An installed file keeps its header until its body changes.
 
 Where the options of `defaults` are written depends on the cluster's feature level: see `apply.config.defaults_placement`.
 """
@@ -51,10 +51,11 @@ class RenderedFile:
 
 @dataclass(frozen=True)
 class Rendered:
-    """The files by name; one that is not wanted is absent. `skipped` tells what these tools do not know.
+    """The rendered files by name. A file that should not exist is absent.
 
-    `main` and `overrides` are what the files say: nobody has to read them for it. `with_overrides` is there if the stored overrides have
-    errors: it renders the same with another text in their place, that which a host has.
+    `skipped` reports the options that this host's multipath-tools does not support. `main` and `overrides` are the parsed contents,
+    so callers need not parse the files. `with_overrides` is set if the stored overrides have errors. It renders again with the
+    host's current overrides text in their place.
     """
 
     files: Mapping[str, RenderedFile]
@@ -67,12 +68,12 @@ class Rendered:
 def render(
     model: Model, *, digest: str, tools_version: Version | None, kept: Mapping[str, str] = _NOTHING, host_files: Collection[str] = ()
 ) -> Rendered:
-    """The files that a node should have.
+    """Return the files that a node should have.
 
-    `digest` names what they were made from. `tools_version` is the multipath-tools release of the node, by which options are
-    left out or spelled otherwise; without it everything is written as the newest release takes it. `kept` are names of maps by WWID that
-    stay though the LUN is configured no more, with its exception from blacklists; of a LUN that is configured it says nothing.
-    `host_files` are the texts of the multipath configuration files on the node that Pathmesh does not manage.
+    `digest` identifies the configuration. `tools_version` is the node's release of multipath-tools, which determines the options
+    that are omitted or spelled differently. Without it, the newest release is assumed. `retained` gives the map names, by WWID, of
+    LUNs that are no longer configured but keep their name and blacklist exception. It is ignored for configured LUNs. `host_files`
+    are the texts of the multipath configuration files on the node that Pathmesh does not manage.
     """
     if model.empty and not kept:
         return Rendered({}, ())
@@ -92,14 +93,14 @@ def render(
 
 
 def keeping_overrides(rendered: Rendered, verified: RenderedFile | None) -> Rendered:
-    """The same for a host that has this file of overrides: it stays while the stored ones have errors."""
+    """Return `rendered` with the host's `verified` overrides file retained if the stored overrides have errors."""
     if rendered.with_overrides is None or verified is None or not is_ours(verified.content):
         return rendered
     return rendered.with_overrides(body(verified.content).decode("utf-8", "replace"))
 
 
 def text_of(file: RenderedFile | None) -> str:
-    """A file as text; empty if there is none."""
+    """Return the text of a file, or "" if there is no file."""
     return file.content.decode("utf-8", "replace") if file else ""
 
 
@@ -123,8 +124,10 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
         defaults = {**placed.defaults, **pinned}
     luns: dict[str, Mapping[str, str]] = {wwid: {"wwid": wwid} | ({} if name == wwid else {"alias": name}) for wwid, name in kept.items()}
     sections, left_out = _by_lun(version, model.level, tuple(placed.luns.items()))
-    found = sections(model.luns)
-    luns.update(found if len(model.enabled) == len(found) else {wwid: section for wwid, section in found.items() if section})
+    lun_sections = sections(model.luns)
+    luns.update(
+        lun_sections if len(model.enabled) == len(lun_sections) else {wwid: section for wwid, section in lun_sections.items() if section}
+    )
     problems = left_out(model.luns)
     skipped.extend(problem for wwid in sorted(found_in(problems)) for problem in problems[wwid])
     return MainFile(defaults, luns, placed.overrides)
@@ -134,9 +137,9 @@ def _main(model: Model, version: Version | None, skipped: list[Problem], kept: M
 def _by_lun(
     version: Version | None, level: int, common: tuple[tuple[str, str], ...]
 ) -> tuple[ByKey[Lun, Mapping[str, str]], ByKey[Lun, tuple[Problem, ...]]]:
-    """Each LUN's section, empty if it is disabled, and what is left out of it. `common` stands in all, unless they say otherwise."""
+    """Return caches of each LUN's section (empty if disabled) and skipped options. `common` applies unless a LUN overrides it."""
 
-    def of(lun: Lun) -> tuple[Mapping[str, str], tuple[Problem, ...]]:
+    def render_lun(lun: Lun) -> tuple[Mapping[str, str], tuple[Problem, ...]]:
         if not lun.enabled:
             return _NOTHING, ()
         skipped: list[Problem] = []
@@ -144,7 +147,7 @@ def _by_lun(
         alias = {} if lun.alias is None else {"alias": lun.alias}
         return shared({**dict(common), **options, "wwid": lun.wwid, **alias}), tuple(skipped)
 
-    return ByKey(lambda lun: of(lun)[0]), ByKey(lambda lun: of(lun)[1])
+    return ByKey(lambda lun: render_lun(lun)[0]), ByKey(lambda lun: render_lun(lun)[1])
 
 
 _OPTIONS: Mapping[Scope, Mapping[str, Option]] = {
@@ -157,13 +160,13 @@ _HELD_BACK: Mapping[str, Version] = {
     **dict.fromkeys(("enable_foreign", "marginal_pathgroups"), (0, 8, 4)),
     **dict.fromkeys(("san_path_err_threshold", "san_path_err_forget_rate", "san_path_err_recovery_time"), (0, 8, 0)),
 }
-"""Options that releases before these know, and that are left out there all the same while the cluster is at the first level."""
+"""Options that are omitted at the first feature level for releases before the given one, although those releases support them."""
 
 
 def _supported(
     key: str, scope: Scope, level: int, options: Mapping[str, str], version: Version | None, skipped: list[Problem]
 ) -> dict[str, str]:
-    """The options as this release takes them, without those that it does not know."""
+    """Return the options in this release's spelling. Unsupported options are omitted and added to `skipped`."""
     result: dict[str, str] = {}
     for keyword, value in sorted(options.items()):
         option = _OPTIONS[scope][keyword]
@@ -182,26 +185,26 @@ def _supported(
 
 
 NAMES = (FRIENDLY, MAIN, OVERRIDES)
-"""All files that we write into multipath's conf.d, in the order in which multipathd reads them. The first is `friendly_names`' own."""
+"""All managed files in conf.d, in the order in which multipathd reads them. `friendly_names` renders the first."""
 
 
 def sha256(content: bytes) -> str:
-    """The hash by which we recognise what we wrote, in hex."""
+    """Return the hexadecimal hash that identifies the contents of a managed file."""
     return hashlib.sha256(content).hexdigest()
 
 
 def hashes_of(files: Mapping[str, RenderedFile]) -> dict[str, str]:
-    """The hash of each file, by name."""
+    """Return the hash of each file, by name."""
     return {name: sha256(file.content) for name, file in files.items()}
 
 
 def is_managed(content: bytes, known: Collection[str]) -> bool:
-    """Whether a file's bytes are exactly what we wrote: our marker, and one of the `known` hashes."""
+    """Return whether a file is exactly as Pathmesh wrote it: it has the marker and one of the given `hashes`."""
     return is_ours(content) and sha256(content) in known
 
 
 def render_diff(conf_dir: PurePath, current: Mapping[str, bytes], rendered: Rendered) -> str:
-    """The unified diff from the files as they are to the files as they would be; empty if nothing would change."""
+    """Return the unified diff from the current files to the rendered ones, or "" if nothing would change."""
     parts: list[str] = []
     for name in NAMES:
         wanted = rendered.files.get(name)
@@ -212,22 +215,22 @@ def render_diff(conf_dir: PurePath, current: Mapping[str, bytes], rendered: Rend
 
 
 def _pieces(content: bytes | None) -> list[Piece]:
-    """A file in pieces: the section of each LUN, which is known by its WWID, and every line beside them."""
+    """Split a file into diff chunks: one for each LUN's section, keyed by its WWID, and one for every other line."""
     text = "" if content is None else content.decode("utf-8", "replace")
-    ends = text.endswith("\n") or not text
-    lines = text.split("\n")[: -1 if ends else None]
-    if not ends:
+    ends_in_newline = text.endswith("\n") or not text
+    lines = text.split("\n")[: -1 if ends_in_newline else None]
+    if not ends_in_newline:
         lines[-1] += "\n\\ No newline at end of file"
-    pieces: list[Piece] = []
-    seen: Counter[object] = Counter()
-    closed = max((number for number, line in enumerate(lines) if line == "\t}"), default=-1)
-    at = 0
-    while at < len(lines):
-        end = at + 1
-        if lines[at] == "\tmultipath {" and at < closed:
-            end = lines.index("\t}", at) + 1
-        key: object = next((line for line in lines[at:end] if end > at + 1 and line.startswith("\t\twwid ")), lines[at])
-        seen[key] += 1
-        pieces.append(Piece((key, seen[key]), lines[at:end]))
-        at = end
-    return pieces
+    chunks: list[Piece] = []
+    occurrences: Counter[object] = Counter()
+    last_close = max((number for number, line in enumerate(lines) if line == "\t}"), default=-1)
+    start = 0
+    while start < len(lines):
+        end = start + 1
+        if lines[start] == "\tmultipath {" and start < last_close:
+            end = lines.index("\t}", start) + 1
+        key: object = next((line for line in lines[start:end] if end > start + 1 and line.startswith("\t\twwid ")), lines[start])
+        occurrences[key] += 1
+        chunks.append(Piece((key, occurrences[key]), lines[start:end]))
+        start = end
+    return chunks

@@ -1,1 +1,1 @@
-"""The rest of this host: its programs, the kernel's devices and events."""
+"""Access to the host outside multipathd: external programs, sysfs, udev, kernel events, and the identities of paths."""

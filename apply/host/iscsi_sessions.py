@@ -10,7 +10,7 @@ from apply.options.portals import DEFAULT_INTERFACE, portal
 
 
 class IscsiSession(NamedTuple):
-    """A session that is logged in; `disks`: there is at least one disk below it."""
+    """A session that is logged in. `disks` is true if the session has at least one disk."""
 
     target: str
     portal: str
@@ -19,21 +19,21 @@ class IscsiSession(NamedTuple):
 
 
 def sessions(root: Path = Path("/")) -> Counter[tuple[str, str, str]]:
-    """How many sessions are logged in, by (target, portal, interface), names in lower case.
+    """Count the logged-in sessions by (target, portal, interface), with names in lower case.
 
-    sysfs keeps the address that was asked for (`persistent_address`), whatever address the target redirected to.
+    The portal is the address that was requested (`persistent_address`), even if the target redirected the login.
     """
-    return Counter((found.target, found.portal, found.interface) for found in logged_in(root / "sys"))
+    return Counter((session.target, session.portal, session.interface) for session in logged_in(root / "sys"))
 
 
 def initiators(root: Path = Path("/")) -> tuple[str, ...]:
-    """The names by which this host has iSCSI sessions, whatever became of these, in lower case."""
+    """Return the lower-case initiator names of this host's iSCSI sessions, in any state."""
     names = (_read(session / "initiatorname").lower() for session in _listing(root / "sys" / "class" / "iscsi_session", "session"))
     return tuple(sorted({name for name in names if name}))
 
 
 def logged_in(sysfs: Path = Path("/sys")) -> Iterator[IscsiSession]:
-    """Each connection of a session that is logged in, from the sysfs that is mounted there."""
+    """Yield an entry for each connection of each logged-in session, read from the sysfs mounted at `sysfs`."""
     for session in _listing(sysfs / "class" / "iscsi_session", "session"):
         if _read(session / "state") != "LOGGED_IN":
             continue

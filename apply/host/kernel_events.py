@@ -1,8 +1,9 @@
-"""The kernel's own events of block devices and NVMe controllers: which of them mean that health may read otherwise, and hearing them.
+"""A listener for kernel uevents of block devices and NVMe controllers that may indicate a change in health.
 
-A lost path is told by device-mapper (`change` with `DM_ACTION=PATH_FAILED`), a device that comes or goes by the block layer, a change of
-ANA or of a controller by the nvme class (Documentation/admin-guide/device-mapper/dm-uevent.rst; drivers/nvme/host/core.c). They come from
-the kernel's netlink group, which needs neither root nor udevd. An event says when to look and never what is there.
+device-mapper reports a lost path (`change` with `DM_ACTION=PATH_FAILED`). The block layer reports added and removed devices, and
+the nvme class reports ANA and controller changes (Documentation/admin-guide/device-mapper/dm-uevent.rst; drivers/nvme/host/core.c).
+Events are read from the kernel's netlink group, which requires neither root nor udevd. An event only triggers a poll and is never
+used as the state itself.
 """
 
 import errno
@@ -16,13 +17,13 @@ from store.errors import UnavailableError
 
 SUBSYSTEMS = ("block", "nvme", "nvme-subsystem")
 READ_AT_ONCE = 64
-"""Events that are read before everything else gets its turn; the rest stay in the socket, which wakes its reader again."""
+"""The number of events read before yielding to other tasks. The rest stay in the socket, which wakes the reader again."""
 _PATH_OR_MAP = re.compile(r"sd[a-z]+|dasd[a-z]+|dm-[0-9]+|nvme[0-9]+(?:c[0-9]+)?n[0-9]+")
 _MOVES = frozenset({"add", "remove", "change", "online", "offline"})
 
 
 class KernelEvent(Protocol):
-    """One event, as pyudev's `Device` tells it."""
+    """One event, with the interface of pyudev's `Device`."""
 
     @property
     def subsystem(self) -> str | None: ...
@@ -35,7 +36,7 @@ class KernelEvent(Protocol):
 
 
 class KernelMonitor(Protocol):
-    """Where events come from, as pyudev's `Monitor`. `poll(0)` never waits; OSError ENOBUFS = some were lost."""
+    """An event source with the interface of pyudev's `Monitor`. `poll(0)` never blocks. OSError ENOBUFS means that events were lost."""
 
     def fileno(self) -> int: ...
 
@@ -43,7 +44,7 @@ class KernelMonitor(Protocol):
 
 
 def matters(event: KernelEvent) -> bool:
-    """Whether the event may mean another state of a path, a map or an NVMe controller."""
+    """Return whether the event may indicate a state change of a path, a map or an NVMe controller."""
     if event.action not in _MOVES:
         return False
     if event.subsystem != "block":
@@ -52,48 +53,48 @@ def matters(event: KernelEvent) -> bool:
 
 
 def heard(monitor: KernelMonitor) -> bool:
-    """Read what has come, at most `READ_AT_ONCE` events; whether anything of it matters. Lost events count as one that does.
+    """Read up to `EVENT_BATCH_SIZE` pending events, and return whether any is relevant. Lost events count as relevant.
 
-    OSError for any other fault of the socket.
+    Raise OSError for any other socket error.
     """
-    found = False
+    relevant = False
     for _ in range(READ_AT_ONCE):
         try:
             event = monitor.poll(0)
-        except OSError as fault:
-            if fault.errno is None:
+        except OSError as error:
+            if error.errno is None:
                 forgive(monitor)
-            elif fault.errno != errno.ENOBUFS:
+            elif error.errno != errno.ENOBUFS:
                 raise
             return True
         if event is None:
             break
-        found = matters(event) or found
-    return found
+        relevant = matters(event) or relevant
+    return relevant
 
 
 def forgive(monitor: KernelMonitor) -> None:
-    """Take the pending fault off the socket. It is told by a poll that fails without a number, and again until somebody has read it.
+    """Clear the socket's pending error. Until it is read, every poll fails with an OSError that has no errno.
 
-    OSError for any other fault than lost events.
+    Raise OSError if the error is anything other than lost events.
     """
     with socket.socket(fileno=os.dup(monitor.fileno())) as copy:
-        fault = copy.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-    if fault not in (0, errno.ENOBUFS):
-        raise OSError(fault, os.strerror(fault))
+        error_code = copy.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+    if error_code not in (0, errno.ENOBUFS):
+        raise OSError(error_code, os.strerror(error_code))
 
 
 def open_monitor() -> KernelMonitor:
-    """Begin to hear the kernel. It may look for a library: not for the event loop. UnavailableError `no-kernel-events` if it cannot be."""
+    """Start listening for kernel events, or raise UnavailableError `no-kernel-events`. This may block while it finds a library."""
     try:
-        import pyudev  # type: ignore[import-untyped]  # loads a library: only where it is used
+        import pyudev  # type: ignore[import-untyped]  # imported late because it loads a shared library
 
         source = pyudev.Monitor.from_netlink(pyudev.Context(), source="kernel")
         for subsystem in SUBSYSTEMS:
             source.filter_by(subsystem)
         source.start()
-    except (ImportError, OSError, ValueError) as fault:
-        why = str(fault) or type(fault).__name__
-        raise UnavailableError(f"the kernel's events cannot be heard: {why}", code=NO_KERNEL_EVENTS) from None
+    except (ImportError, OSError, ValueError) as error:
+        reason = str(error) or type(error).__name__
+        raise UnavailableError(f"the kernel's events cannot be heard: {reason}", code=NO_KERNEL_EVENTS) from None
     monitor: KernelMonitor = source
     return monitor

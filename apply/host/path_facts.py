@@ -1,4 +1,4 @@
-"""What identifies a path and is not in the daemon's JSON: the port through which the rest of `apply` asks for it. Pure."""
+"""The interface through which `apply` obtains the identifying facts of a path that multipathd's JSON lacks."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -27,7 +27,7 @@ class NvmeAddress:
 
 
 class PathFacts(Protocol):
-    """What identifies a path and is not in the daemon's JSON; None = not known here."""
+    """A source of the identifying facts of a path. None means that this host does not know the fact."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None: ...
 
@@ -40,12 +40,12 @@ class PathFacts(Protocol):
     def gone(self, dev: str, sysfs: str, wwid: str) -> bool: ...
 
     def tokens(self) -> Mapping[str, object]:
-        """For each device that is there, what equals its last one as long as everything that is told of the device is as it was."""
+        """Return a cache token for each existing device. It equals the previous token as long as the device's facts are unchanged."""
         ...
 
 
 class NoFacts:
-    """Nothing beyond what the daemon prints: for a simulated host, and for pure tests."""
+    """An empty source of path facts, for a simulated host and for tests without I/O."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return None
@@ -82,6 +82,6 @@ class NoFacts:
 
 
 def nvme_address(transport: str, address: str) -> NvmeAddress:
-    """The ends of a controller's connection from its `transport` and `address`."""
+    """Parse the endpoints of a controller's connection from its `transport` and `address` attributes."""
     fields = dict(part.strip().partition("=")[::2] for part in address.split(",") if "=" in part)
     return NvmeAddress(transport, fields.get("traddr", address), fields.get("trsvcid", ""), fields.get("host_traddr", ""))

@@ -1,14 +1,14 @@
-"""The identity of a path: what stays the same when the kernel numbers its devices anew; and the text by which it is kept, told and named.
+"""The identity of a path, which is stable when the kernel renumbers its devices, and its text form for storage, gossip and display.
 
     fc:<host WWPN>><target WWPN>
     iscsi:<initiator address>><portal>,<tpgt>,<target name>     without a connection: iscsi:<initiator address>><target name>
     sas:<host adapter>><target SAS address>
     nvme:<transport>:<host_traddr>><traddr>:<trsvcid>           if its address is not known: nvme:<host adapter>><subsystem>
-    other:<where the path hangs in the device tree>[,<target port>]
+    other:<position in the device tree>[,<target port>]
     phantom                                                     a path without a device
 
-Identities of one map are a multiset: equal ones (several sessions to one portal, or a transport that tells nothing) are told apart by a
-count, `#2`, `#3`. Which of the equal ones is which means nothing; how many there are does.
+The identities of one map form a multiset. Equal identities (several sessions to one portal, or a transport that reports no
+endpoints) are distinguished by a count: `#2`, `#3`. Only their number is meaningful, not which path has which count.
 """
 
 import re
@@ -19,24 +19,24 @@ import msgspec
 from apply.host.path_facts import IscsiPortal, NvmeAddress
 
 NOT_KNOWN = "-"
-"""An end that this host cannot tell."""
+"""An endpoint that this host cannot determine."""
 ANY = "*"
-"""An end that a path may have any of: of a path that is missing nobody knows by which initiator it would have come."""
+"""A wildcard endpoint, used because the initiator of a missing path is unknown."""
 _COUNT = re.compile(r"(.*)#([2-9]|[1-9][0-9]{1,8})", re.DOTALL)
 _TRANSPORT = re.compile(r"([a-z-]*):(.*)", re.DOTALL)
-"""The kernel's word for what carries NVMe, before the host's end. An adapter's address begins with a digit."""
+"""The kernel's name of the NVMe transport, which precedes the host endpoint. An adapter's address begins with a digit instead."""
 
 
 class PathKind(StrEnum):
-    """What a path is told by; each is the first word of its text."""
+    """How a path is identified. Each value is the first word of the identity's text."""
 
     FC = "fc"
     ISCSI = "iscsi"
     SAS = "sas"
     NVME = "nvme"
-    OTHER = "other"  # its place in the device tree, as `target`
+    OTHER = "other"  # `target` is its position in the device tree
     PHANTOM = "phantom"
-    FOREIGN = ""  # a text that this version does not know, whole as `target`
+    FOREIGN = ""  # `target` is the whole text, which this version does not understand
 
 
 _WITH_ENDS = frozenset({PathKind.FC, PathKind.ISCSI, PathKind.SAS, PathKind.NVME})
@@ -44,10 +44,10 @@ _SCSI = {PathKind.FC: "scsi:fcp", PathKind.ISCSI: "scsi:iscsi", PathKind.SAS: "s
 
 
 class PathIdentity(msgspec.Struct, frozen=True, gc=False):
-    """What tells a path from every other one of its map.
+    """The identity that distinguishes a path from all others of its map.
 
-    `initiator` and `target` are its two ends; `portal` (`address:port`) and `group` (the portal's group tag) belong to iSCSI, `transport`
-    to NVMe (None if the path's address is not known). `count` tells equal ones apart, from 1.
+    `initiator` and `target` are its endpoints. `portal` (`address:port`) and `group` (the portal group tag) apply to iSCSI.
+    `transport` applies to NVMe, and is None if the path's address is unknown. `count` numbers equal identities, starting at 1.
     """
 
     kind: PathKind
@@ -59,7 +59,7 @@ class PathIdentity(msgspec.Struct, frozen=True, gc=False):
     count: int = 1
 
     def text(self) -> str:
-        """The text of this identity; `parse` reads it."""
+        """Return the text form, which `parse_path_identity` reads."""
         match self.kind:
             case PathKind.PHANTOM:
                 text = PathKind.PHANTOM.value
@@ -73,33 +73,33 @@ class PathIdentity(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def near(self) -> str:
-        """The host's end as the text has it; empty if the identity has no two ends."""
+        """The host endpoint in text form. Empty if the identity has no endpoints."""
         return self.initiator if self.transport is None else f"{self.transport}:{self.initiator}"
 
     @property
     def far(self) -> str:
-        """The storage's end as the text has it."""
+        """The storage endpoint in text form."""
         return f"{self.portal},{self.group},{self.target}" if self.portal else self.target
 
     @property
     def protocol(self) -> str:
-        """How multipathd calls the transport, such as scsi:fcp; empty if the identity does not tell."""
+        """The transport in multipathd's notation, such as scsi:fcp. Empty if the identity does not specify it."""
         if self.kind is PathKind.NVME:
             return f"nvme:{self.transport}" if self.transport else ""
         return _SCSI.get(self.kind, "")
 
     @property
     def has_ends(self) -> bool:
-        """Whether it names both its ends."""
+        """Whether both endpoints are known."""
         return self.kind in _WITH_ENDS and self.initiator not in ("", NOT_KNOWN) and self.target not in ("", NOT_KNOWN)
 
     @property
     def is_partial(self) -> bool:
-        """Whether it is that of an iSCSI path without a connection: then the kernel tells no initiator, and at its end no portal."""
+        """Whether this is an iSCSI path without a connection. The kernel then reports no initiator, and eventually no portal."""
         return self.kind is PathKind.ISCSI and (self.initiator == NOT_KNOWN or not self.portal)
 
     def is_part_of(self, whole: "PathIdentity") -> bool:
-        """Whether this is what is left of the iSCSI identity `whole` without its initiator, its portal, or both."""
+        """Return whether this equals the iSCSI identity `whole` with its initiator, its portal or both missing."""
         if not self.is_partial or whole.kind is not PathKind.ISCSI or self.target != whole.target:
             return False
         return self.initiator in (NOT_KNOWN, whole.initiator) and (not self.portal or self.far == whole.far)
@@ -109,9 +109,9 @@ PHANTOM = PathIdentity(PathKind.PHANTOM)
 
 
 def parse(text: str) -> PathIdentity:
-    """The identity of a text. Never raises: what another version wrote, or nobody should have written, is `FOREIGN` and keeps its text."""
-    found = _COUNT.fullmatch(text)
-    plain, count = (found[1], int(found[2])) if found is not None else (text, 1)
+    """Parse the text form of an identity. This never raises: unknown or malformed text becomes a `FOREIGN` identity with that text."""
+    numbered = _COUNT.fullmatch(text)
+    plain, count = (numbered[1], int(numbered[2])) if numbered is not None else (text, 1)
     word, colon, rest = plain.partition(":")
     near, arrow, far = rest.partition(">")
     match word:
@@ -121,8 +121,8 @@ def parse(text: str) -> PathIdentity:
             portal, group, target = far.split(",") if far.count(",") == 2 and not far.startswith(",") else ("", "", far)
             return PathIdentity(PathKind.ISCSI, near, target, portal, group, count=count)
         case "nvme" if arrow:
-            carried = _TRANSPORT.fullmatch(near)
-            transport, initiator = (carried[1], carried[2]) if carried is not None else (None, near)
+            prefixed = _TRANSPORT.fullmatch(near)
+            transport, initiator = (prefixed[1], prefixed[2]) if prefixed is not None else (None, near)
             return PathIdentity(PathKind.NVME, initiator, far, transport=transport, count=count)
         case "other" if colon:
             return PathIdentity(PathKind.OTHER, target=rest, count=count)
@@ -132,12 +132,12 @@ def parse(text: str) -> PathIdentity:
 
 
 def counted(text: str, count: int) -> str:
-    """The text of the `count`-th of several equal identities."""
+    """Return the text of the `count`-th of several equal identities."""
     return text if count == 1 else f"{text}#{count}"
 
 
 def of_iscsi(initiator: str, target: str, portal: IscsiPortal | None) -> PathIdentity:
-    """The identity of an iSCSI path; `portal` is None if its session has no connection."""
+    """Return the identity of an iSCSI path. `portal` is None if its session has no connection."""
     if portal is None:
         return PathIdentity(PathKind.ISCSI, initiator, target)
     address = f"[{portal.address}]" if ":" in portal.address else portal.address
@@ -145,6 +145,6 @@ def of_iscsi(initiator: str, target: str, portal: IscsiPortal | None) -> PathIde
 
 
 def of_nvme(address: NvmeAddress) -> PathIdentity:
-    """The identity of a path by an NVMe controller."""
+    """Return the identity of a path through an NVMe controller."""
     service = f":{address.trsvcid}" if address.trsvcid else ""
     return PathIdentity(PathKind.NVME, address.host_traddr or NOT_KNOWN, f"{address.traddr}{service}", transport=address.transport)

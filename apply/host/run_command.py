@@ -1,10 +1,11 @@
-"""Running the host's own programs (lvm, wipefs, dmsetup, iscsiadm), in one way for all of them.
+"""Execution of the host's programs (lvm, wipefs, dmsetup, iscsiadm) with timeouts.
 
-A program that reads from a device without paths hangs in the kernel, where no signal reaches it. So nothing here waits for a program
-longer than its time: it is killed, and while it does not die the same program is not started again, or such processes would pile up.
+A program that reads from a device without paths hangs in the kernel, where signals cannot reach it. A program is therefore killed
+when its timeout expires, and is not waited for indefinitely. Until it has died, the same program is not started again, so that hung
+processes do not pile up.
 
-A program that changes something is never killed, for that would leave half of its work: nobody waits for it any longer, and it goes on. It
-is in a session of its own and writes to memory, not to a pipe, so that it does so also when the agent ends.
+A program that modifies something is never killed, because that would leave its work half done. After the timeout it continues
+unattended. It runs in its own session and writes to a memory file instead of a pipe, so that it also survives the agent's exit.
 """
 
 import asyncio
@@ -23,22 +24,22 @@ from store.errors import UnavailableError
 from store.limits import limit
 
 SEARCH = "/usr/sbin:/usr/bin:/sbin:/bin:/usr/local/sbin:/usr/local/bin"
-"""Where programs are looked for: a service's own PATH may lack the directories for administrators.
+"""The search path for programs. A service's own PATH may lack the sbin directories.
 
-Those of the system come first: on some hosts a group may write below /usr/local, as Debian's `staff`.
+System directories come first because on some hosts a group, such as Debian's `staff`, can write below /usr/local.
 """
 DYING_SECONDS = 2.0
-"""How long a killed program may take to go; one that takes longer hangs in the kernel."""
+"""How long a killed program may take to exit. One that takes longer is considered hung in the kernel."""
 PARTING_SECONDS = 3.0
-"""How long a program that changes something is still waited for once nobody wants to know: the agent has to stop in time."""
+"""How long a modifying program is still awaited after a cancellation. It is short because the agent must stop in time."""
 _LOOK_SECONDS = 0.05
 _READERS = frozenset({"lvm", "wipefs", "blockdev", "dd"})
-"""They have devices open for a moment, which says nothing of who uses them."""
+"""Programs that open devices briefly, which must not be mistaken for the devices being in use."""
 
 
 @dataclass(frozen=True)
 class Output:
-    """What a program said, each stream cut at the bound `program_output_bytes`, and its exit status (negative: the signal)."""
+    """A program's exit status (negative for a signal) and output. Each stream is truncated at the limit `program_output_bytes`."""
 
     status: int
     stdout: str
@@ -46,33 +47,33 @@ class Output:
 
     @property
     def complaint(self) -> str:
-        """What it complains about, on one line: its warnings are mostly about something else."""
+        """The error message on one line. Warnings are omitted if there is anything else, because they are usually unrelated."""
         lines = [line.strip() for line in self.stderr.splitlines() if line.strip()]
-        told = [line for line in lines if not line.startswith("WARNING:")] or lines
-        return "; ".join(told[:3])[:400] or f"exit status {self.status}"
+        errors = [line for line in lines if not line.startswith("WARNING:")] or lines
+        return "; ".join(errors[:3])[:400] or f"exit status {self.status}"
 
 
 class Programs(Protocol):
-    """Whoever runs programs. Tests put executables of their own on the search path of the one implementation."""
+    """The interface for running programs. Tests use the real implementation, with their own executables on its search path."""
 
     def has(self, name: str) -> bool:
-        """Whether there is such a program."""
+        """Return whether the program is installed."""
 
     async def run(self, *argv: str, seconds: float) -> Output:
-        """Run it and give what it said, whatever its exit status.
+        """Run a program and return its output, whatever its exit status.
 
-        UnavailableError `program-missing`, `program-failed` if it cannot be started, `program-timeout` if it takes longer than `seconds`,
-        `program-stuck` if an earlier one still hangs.
+        Raise UnavailableError with the code `program-missing`, `program-failed` if it cannot be started, `program-timeout` if it
+        takes longer than `seconds`, or `program-stuck` if an earlier instance still hangs.
         """
 
     async def change(self, *argv: str, seconds: float) -> Output:
-        """As `run`, for what changes something: it is not killed. UnavailableError `program-timeout` then says that it goes on.
+        """Like `run`, for a program that modifies something. It is never killed, so `program-timeout` means that it is still running.
 
-        A cancellation takes effect once it has ended, or after `PARTING_SECONDS`.
+        A cancellation takes effect when the program exits, or after `CANCEL_GRACE_SECONDS`.
         """
 
     async def readers(self, seconds: float) -> frozenset[int]:
-        """Wait until none of the programs that were begun here has devices open, at most so long; the process ids of those that may."""
+        """Wait up to `seconds` for the started programs that open devices to exit. Return the process IDs of those still running."""
 
 
 @dataclass
@@ -82,9 +83,9 @@ class HostPrograms:
     search: str = SEARCH
     _stuck: dict[str, "asyncio.Task[object]"] = field(default_factory=dict)
     _going_on: dict[str, list["subprocess.Popen[bytes]"]] = field(default_factory=dict)
-    """Programs that change something and took longer than their time."""
+    """Modifying programs that are still running after their timeout."""
     _reading: list[tuple["subprocess.Popen[bytes] | asyncio.subprocess.Process", float]] = field(default_factory=list)
-    """Programs that may have devices open, each with the time (monotonic seconds) at which it should have ended."""
+    """Programs that may have devices open, each with its deadline in monotonic seconds."""
 
     def has(self, name: str) -> bool:
         return shutil.which(name, path=self.search) is not None
@@ -92,10 +93,10 @@ class HostPrograms:
     async def run(self, *argv: str, seconds: float) -> Output:
         return await self._run(argv, asyncio.subprocess.DEVNULL, seconds)
 
-    async def feed(self, program: str, given: bytes, *, seconds: float) -> Output:
-        """As `run`, with this on its standard input."""
+    async def feed(self, program: str, data: bytes, *, seconds: float) -> Output:
+        """Like `run`, with `data` on the program's standard input."""
         with _memory() as stdin:
-            stdin.write(given)
+            stdin.write(data)
             stdin.flush()
             stdin.seek(0)
             return await self._run((program,), stdin.fileno(), seconds)
@@ -112,8 +113,8 @@ class HostPrograms:
                 env=_environment(self.search),
                 start_new_session=True,
             )
-        except OSError as fault:
-            raise UnavailableError(f"{program}: {fault.strerror}", code=PROGRAM_FAILED) from None
+        except OSError as error:
+            raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
         self._reading += [(process, time.monotonic() + seconds)] if name in _READERS else []
         reading = asyncio.ensure_future(_read(process))
         try:
@@ -125,7 +126,7 @@ class HostPrograms:
             message = f"{' '.join(argv[:2])} did not end within {seconds:g} s"
             raise UnavailableError(message, code=PROGRAM_TIMEOUT, hint="a device that it reads may not answer: pathmesh matrix") from None
         except asyncio.CancelledError:
-            self._stuck[name] = _abandoned(process, reading)  # until it is gone it is not started again
+            self._stuck[name] = _abandoned(process, reading)  # the program is not started again until this process has exited
             raise
         assert process.returncode is not None
         return Output(process.returncode, stdout, stderr)
@@ -149,16 +150,16 @@ class HostPrograms:
             return Output(process.returncode, _beginning(stdout), _beginning(stderr))
 
     async def readers(self, seconds: float) -> frozenset[int]:
-        due = time.monotonic() + seconds
+        deadline = time.monotonic() + seconds
         while True:
             now = time.monotonic()
             self._reading = [(process, end) for process, end in self._reading if _runs(process)]
-            if now >= due or all(end < now for _, end in self._reading):  # one that hangs ends nobody knows when
+            if now >= deadline or all(end < now for _, end in self._reading):  # an overdue program may hang indefinitely
                 return frozenset(process.pid for process, _ in self._reading)
             await asyncio.sleep(_LOOK_SECONDS)
 
     def _startable(self, name: str) -> str:
-        """Where a program is, unless there is none or an earlier one hangs."""
+        """Return the path of a program. Raise UnavailableError if it is missing or an earlier instance still hangs."""
         program = shutil.which(name, path=self.search)
         if program is None:
             raise UnavailableError(f"there is no program {name} on this host", code=PROGRAM_MISSING, hint=_package(name))
@@ -168,13 +169,13 @@ class HostPrograms:
             message = f"an earlier {name} still hangs in the kernel: it waits for a device that does not answer"
             raise UnavailableError(message, code=PROGRAM_STUCK, hint=hint)
         self._stuck.pop(name, None)
-        going_on = self._going_on[name] = [process for process in self._going_on.get(name, ()) if process.poll() is None]
-        if going_on:
+        running = self._going_on[name] = [process for process in self._going_on.get(name, ()) if process.poll() is None]
+        if running:
             raise UnavailableError(f"an earlier {name} that changes something has not ended yet", code=PROGRAM_STUCK, hint=hint)
         return program
 
     def _begin(self, program: str, argv: tuple[str, ...], stdout: int, stderr: int) -> "subprocess.Popen[bytes]":
-        """Start a program that nothing but its own end ends; unlike one of asyncio's it is not killed with the event loop."""
+        """Start a program that runs to completion. Unlike an asyncio subprocess, it is not killed when the event loop closes."""
         try:
             return subprocess.Popen(
                 [program, *argv[1:]],
@@ -184,11 +185,11 @@ class HostPrograms:
                 env=_environment(self.search),
                 start_new_session=True,
             )
-        except OSError as fault:
-            raise UnavailableError(f"{program}: {fault.strerror}", code=PROGRAM_FAILED) from None
+        except OSError as error:
+            raise UnavailableError(f"{program}: {error.strerror}", code=PROGRAM_FAILED) from None
 
     async def _end(self, name: str, process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> None:
-        """Kill it with all that it started; remember it if it does not die."""
+        """Kill the process group, and record the process as stuck if it does not exit."""
         waiting = _abandoned(process, reading)
         done, _ = await asyncio.wait([waiting], timeout=DYING_SECONDS)
         if not done:
@@ -202,13 +203,13 @@ async def _read(process: asyncio.subprocess.Process) -> tuple[str, str]:
 
 
 async def _bounded(stream: asyncio.StreamReader) -> str:
-    """The beginning of a stream; the rest is read and dropped, so that the writer never blocks."""
-    most, kept, size = limit("program_output_bytes"), [], 0
+    """Return the beginning of a stream. The rest is read and discarded, so that the writer never blocks."""
+    max_bytes, chunks, size = limit("program_output_bytes"), [], 0
     while chunk := await stream.read(65536):
-        if size < most:
-            kept.append(chunk[: most - size])
+        if size < max_bytes:
+            chunks.append(chunk[: max_bytes - size])
         size += len(chunk)
-    return b"".join(kept).decode("utf-8", "replace")
+    return b"".join(chunks).decode("utf-8", "replace")
 
 
 def _runs(process: "subprocess.Popen[bytes] | asyncio.subprocess.Process") -> bool:
@@ -216,25 +217,25 @@ def _runs(process: "subprocess.Popen[bytes] | asyncio.subprocess.Process") -> bo
 
 
 async def _ended(process: "subprocess.Popen[bytes]", seconds: float) -> None:
-    """Wait until it has ended, at most so long; who is cancelled meanwhile is told so after that, and not much later."""
+    """Wait up to `seconds` for the process to exit. A cancellation shortens the wait and is raised afterwards."""
     loop = asyncio.get_running_loop()
-    due, cancelled = loop.time() + seconds, None
-    while process.poll() is None and loop.time() < due:
+    deadline, cancelled = loop.time() + seconds, None
+    while process.poll() is None and loop.time() < deadline:
         try:
             await asyncio.sleep(_LOOK_SECONDS)
-        except asyncio.CancelledError as fault:
+        except asyncio.CancelledError as error:
             if cancelled is None:
-                due, cancelled = min(due, loop.time() + PARTING_SECONDS), fault
+                deadline, cancelled = min(deadline, loop.time() + PARTING_SECONDS), error
     if cancelled is not None:
         raise cancelled
 
 
 def _memory() -> BinaryIO:
-    """A file without a name, which a program may write to that outlives us."""
+    """Return an anonymous in-memory file, which a program can keep writing to after the agent has exited."""
     try:
         return os.fdopen(os.memfd_create("output"), "w+b")
-    except OSError as fault:
-        raise UnavailableError(f"no memory for a program's output: {fault.strerror}", code=PROGRAM_FAILED) from None
+    except OSError as error:
+        raise UnavailableError(f"no memory for a program's output: {error.strerror}", code=PROGRAM_FAILED) from None
 
 
 def _beginning(file: BinaryIO) -> str:
@@ -243,7 +244,7 @@ def _beginning(file: BinaryIO) -> str:
 
 
 def _abandoned(process: asyncio.subprocess.Process, reading: "asyncio.Future[tuple[str, str]]") -> "asyncio.Task[object]":
-    """Kill it and listen no more; what is given ends when it is gone."""
+    """Kill the process and stop reading its output. Return a task that completes when the process has exited."""
     _kill(process)
     reading.cancel()
     return asyncio.ensure_future(process.wait())
@@ -255,7 +256,7 @@ def _kill(process: asyncio.subprocess.Process) -> None:
 
 
 def _environment(search: str) -> Mapping[str, str]:
-    """Nothing of the agent's own but what was fixed here: messages in one language, no complaint about our open files."""
+    """Return a fixed environment that inherits nothing: the C locale for messages, and no LVM warnings about open descriptors."""
     return {"PATH": search, "LC_ALL": "C", "LVM_SUPPRESS_FD_WARNINGS": "1"}
 
 

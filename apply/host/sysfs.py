@@ -1,10 +1,11 @@
-"""Facts of block devices that multipathd does not print, read from sysfs.
+"""Facts about block devices that multipathd does not report, read from sysfs.
 
-Every fact of a dm device is believed only if its `dm/uuid` names the map in question: `dm-0` may be anything else by now, and on a host
-with a simulated multipathd it always is. Paths and attribute names: Documentation/ABI of the kernel, and open-iscsi's sysfs class.
+A fact about a dm device is trusted only if its `dm/uuid` names the expected map. `dm-0` may have become another device in the
+meantime, and on a host with a simulated multipathd it always is another device. Paths and attribute names come from the kernel's
+Documentation/ABI and open-iscsi's sysfs class.
 
-What identifies a path stays the same for as long as its device is there, so it is read once: the inode of a device's entry in sysfs, which
-is never used twice, tells one device of a name from the next one.
+The identifying facts of a path do not change while its device exists, so they are cached. The inode of a device's sysfs entry is
+never reused, which distinguishes a device from a later one with the same name.
 """
 
 import os
@@ -19,12 +20,12 @@ from apply.host.vpd_page83 import target_port
 
 _DM = re.compile(r"dm-[0-9]+")
 _PAGE = 4096
-"""No attribute of sysfs is longer (Documentation/filesystems/sysfs.rst)."""
+"""The maximum size of a sysfs attribute in bytes (Documentation/filesystems/sysfs.rst)."""
 
 
 @dataclass(frozen=True)
 class _Device:
-    """What was read once of one device; `inode` tells it from another one that comes under the same name."""
+    """The cached facts of one device. `inode` distinguishes it from a later device with the same name."""
 
     inode: int
     portal: IscsiPortal | None
@@ -35,58 +36,58 @@ class _Device:
 
 
 class Sysfs:
-    """The real host. `root` is where sysfs is mounted, `udev` udev's database."""
+    """The path facts of the real host. `root` is the mount point of sysfs, and `udev` is udev's database directory."""
 
     def __init__(self, root: Path = Path("/sys"), udev: Path = Path("/run/udev/data")) -> None:
         self.root = root
         self._udev = udev
         self._block = root / "block"
         self._devices = str(self._block)
-        """The same for what is asked at every poll: a `Path` costs more than the kernel's answer."""
+        """The same directory as a string, for use in every poll. Building a `Path` costs more than the system call."""
         self._known: dict[str, _Device] = {}
         self._maps: set[tuple[str, str, int]] = set()
-        """WWID, device and inode of the maps whose sizes were read last: the kernel never changes a uuid that is set."""
+        """(WWID, device, inode) of the maps verified in the last `map_sizes` call. The kernel never changes a UUID once it is set."""
 
     def map_sizes(self, maps: Mapping[str, str]) -> Mapping[str, int]:
-        """The exact sizes in bytes of these maps (WWID to `dm-N`), as far as the kernel has them before and after they were read."""
+        """Return the exact sizes in bytes of the `maps` (WWID to `dm-N`) that exist both before and after the read."""
         before = self._inodes()
-        there = [(wwid, dev, before[dev]) for wwid, dev in maps.items() if dev in before]
-        right = [(wwid, dev, inode) for wwid, dev, inode in there if (wwid, dev, inode) in self._maps or self._is_map(dev, wwid)]
-        sizes = {wwid: self.path_size(dev) for wwid, dev, _ in right}
-        after = self._inodes() if right else {}
-        self._maps = {(wwid, dev, inode) for wwid, dev, inode in right if after.get(dev) == inode}
+        existing = [(wwid, dev, before[dev]) for wwid, dev in maps.items() if dev in before]
+        verified = [(wwid, dev, inode) for wwid, dev, inode in existing if (wwid, dev, inode) in self._maps or self._is_map(dev, wwid)]
+        sizes = {wwid: self.path_size(dev) for wwid, dev, _ in verified}
+        after = self._inodes() if verified else {}
+        self._maps = {(wwid, dev, inode) for wwid, dev, inode in verified if after.get(dev) == inode}
         return {wwid: size for wwid, _, _ in self._maps if (size := sizes[wwid]) is not None}
 
     def path_size(self, dev: str) -> int | None:
-        """The exact size in bytes of what is there under this name now."""
+        """Return the exact size in bytes of the device that currently has this name."""
         sectors = _attribute(f"{self._devices}/{dev}/size")
         return int(sectors) * 512 if sectors.isdigit() else None
 
     def map_device(self, sysfs: str, wwid: str) -> Path | None:
-        """The sysfs directory of `dm-N` if it is this WWID's map."""
+        """Return the sysfs directory of `dm-N` if it is this WWID's map."""
         return self._block / sysfs if self._is_map(sysfs, wwid) else None
 
     def _is_map(self, sysfs: str, wwid: str) -> bool:
         return _DM.fullmatch(sysfs) is not None and _attribute(f"{self._devices}/{sysfs}/dm/uuid") == f"mpath-{wwid}"
 
     def find_map(self, wwid: str) -> Path | None:
-        """The sysfs directory of this WWID's map, whatever its number."""
+        """Return the sysfs directory of this WWID's map, whatever its number."""
         for device in _children(self._block, "dm-*"):
             if _read(device / "dm" / "uuid") == f"mpath-{wwid}":
                 return device
         return None
 
     def attached_wwids(self) -> frozenset[str]:
-        """WWIDs of the SCSI disks of this host as multipathd would name them, whether or not it looks at them."""
+        """Return the WWIDs of this host's SCSI disks in multipathd's notation, including disks that multipathd ignores."""
         return frozenset(self.attached_disks().values())
 
     def attached_disks(self) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk of this host by device name."""
         inodes = self._inodes()
         for name in self._known.keys() - inodes.keys():
-            self._known.pop(name, None)  # an apply may look at the same time, in another thread
-        found = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
-        return {name: device.wwid for name, device in found if device is not None and device.wwid}
+            self._known.pop(name, None)  # an apply in another thread may have removed it already
+        disks = ((name, self._device(name, inode)) for name, inode in inodes.items() if name.startswith("sd"))
+        return {name: device.wwid for name, device in disks if device is not None and device.wwid}
 
     def disks_except(self, known: Collection[str]) -> Mapping[str, str]:
         """Return the WWID of each SCSI disk that is not in `known`, by device name. It is not cached, because a rescan can change it."""
@@ -94,7 +95,7 @@ class Sysfs:
         return {name: wwid for name in names if (wwid := _canonical(_attribute(f"{self._devices}/{name}/device/wwid")))}
 
     def sessions(self) -> tuple[IscsiSession, ...]:
-        """The iSCSI sessions that are logged in."""
+        """Return the iSCSI sessions that are logged in."""
         return tuple(logged_in(self.root)) if os.access(f"{self.root}/class/iscsi_session", os.F_OK) else ()  # many hosts have none
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
@@ -106,23 +107,23 @@ class Sysfs:
         return device.nvme if device is not None else None
 
     def ancestry(self, dev: str) -> str | None:
-        """Where the path hangs in the device tree, without the numbers that the kernel gives in the order of discovery."""
+        """Return the path's position in the device tree, without the numbers that the kernel assigns in order of discovery."""
         device = self._device(dev)
         return device.ancestry if device is not None else None
 
     def target_port(self, dev: str) -> str:
-        """The target's port as the disk names it (page 0x83); empty if it does not."""
+        """Return the target port from the disk's VPD page 0x83, or "" if the disk does not report one."""
         device = self._device(dev)
         return device.target_port if device is not None else ""
 
     def gone(self, dev: str, sysfs: str, wwid: str) -> bool:
-        """Whether the kernel has taken away this path of the map `sysfs` (`dm-N`) while multipathd still lists it."""
+        """Return whether the kernel has removed this path of the map `sysfs` (`dm-N`) although multipathd still lists it."""
         return not self._has(dev) and self._has(sysfs) and self._is_map(sysfs, wwid)
 
     def tokens(self) -> dict[str, object]:
-        """Each device's inode; of one of which not everything is known yet, something that equals nothing."""
+        """Return each device's inode as its cache token. A device whose facts are not cached gets a token that equals nothing."""
         return {
-            dev: inode if (known := self._known.get(dev)) is not None and known.inode == inode else object()
+            dev: inode if (cached := self._known.get(dev)) is not None and cached.inode == inode else object()
             for dev, inode in self._inodes().items()
         }
 
@@ -136,15 +137,15 @@ class Sysfs:
     # -- one device ---------------------------------------------------------------------------------------------------
 
     def _device(self, dev: str, inode: int | None = None) -> _Device | None:
-        """The device's facts. They are kept only if it was there before and after they were read, and none was missing meanwhile."""
+        """Return a device's facts. They are cached only if they are complete and the device existed before and after the read."""
         inode = self._inode(dev) if inode is None else inode
-        known = self._known.get(dev)
-        if inode is None or (known is not None and known.inode == inode):
-            return known if inode is not None else None
-        found = self._read_device(dev, inode)
-        if found.ancestry is not None and self._inode(dev) == inode:
-            self._known[dev] = found
-        return found
+        cached = self._known.get(dev)
+        if inode is None or (cached is not None and cached.inode == inode):
+            return cached if inode is not None else None
+        device = self._read_device(dev, inode)
+        if device.ancestry is not None and self._inode(dev) == inode:
+            self._known[dev] = device
+        return device
 
     def _has(self, dev: str) -> bool:
         try:
@@ -159,12 +160,12 @@ class Sysfs:
             return None
 
     def _read_device(self, dev: str, inode: int) -> _Device:
-        place, directory = self._place(dev), self._block / dev / "device"
+        tree_path, directory = self._place(dev), self._block / dev / "device"
         return _Device(
             inode,
-            self._portal(place),
+            self._portal(tree_path),
             self._nvme(directory),
-            _ancestry(place) if place is not None else self._id_path(dev),
+            _ancestry(tree_path) if tree_path is not None else self._id_path(dev),
             target_port(_read_bytes(directory / "vpd_pg83")),
             _canonical(_read(directory / "wwid")),
         )
@@ -185,10 +186,10 @@ class Sysfs:
         return nvme_address(transport, _read(controller / "address")) if transport else None
 
     def _id_path(self, dev: str) -> str | None:
-        """udev's name of the place, for a device of which sysfs tells no place."""
+        """Return udev's ID_PATH, for a device whose position sysfs does not provide."""
         number = _read(self._block / dev / "dev")
-        found = re.search(r"^E:ID_PATH=(.+)$", _read(self._udev / f"b{number}"), re.MULTILINE) if number else None
-        return found[1] if found is not None else None
+        match = re.search(r"^E:ID_PATH=(.+)$", _read(self._udev / f"b{number}"), re.MULTILINE) if number else None
+        return match[1] if match is not None else None
 
     def _place(self, dev: str) -> Path | None:
         link = self._block / dev / "device"
@@ -204,7 +205,7 @@ def _ancestry(place: Path) -> str:
 
 
 def _canonical(wwid: str) -> str:
-    """sysfs writes `naa.6…`, `eui.…`; udev's ID_SERIAL, which multipathd uses, writes 3 or 2 before the same digits."""
+    """Convert sysfs notation (`naa.6…`, `eui.…`) to udev's ID_SERIAL, which multipathd uses: 3 or 2 before the same digits."""
     kind, _, rest = wwid.partition(".")
     prefix = {"naa": "3", "eui": "2"}.get(kind)
     return prefix + rest if prefix else ""
@@ -218,7 +219,7 @@ def _children(directory: Path, pattern: str) -> Iterable[Path]:
 
 
 def _attribute(path: str) -> str:
-    """The same as `_read` for what is asked of each map at each poll, in a third of the time."""
+    """Like `_read`, but in a third of the time. Used for attributes that are read for every map in every poll."""
     try:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except (OSError, ValueError):

@@ -1,4 +1,4 @@
-"""Blocking work beside the event loop, never left half done behind its caller's back."""
+"""Execution of blocking work in a worker thread, shielded from cancellation until the work is complete."""
 
 import asyncio
 from collections.abc import Callable
@@ -10,7 +10,7 @@ Result = TypeVar("Result")
 
 
 async def uninterrupted(work: Callable[Params, Result], *args: Params.args, **kwargs: Params.kwargs) -> Result:
-    """Run `work` in a thread. A cancellation takes effect once it is done, so that nothing is written after the caller is gone."""
+    """Run `work` in a thread. A cancellation is deferred until it is done, so that nothing is written after the caller has exited."""
     future = asyncio.get_running_loop().run_in_executor(None, partial(work, *args, **kwargs))
     cancelled: asyncio.CancelledError | None = None
     while not future.done():
@@ -19,6 +19,6 @@ async def uninterrupted(work: Callable[Params, Result], *args: Params.args, **kw
         except asyncio.CancelledError as error:
             cancelled = error
     if cancelled is not None:
-        future.exception()  # looked at, or the loop would report it as lost
+        future.exception()  # retrieve any exception, or the loop would log it as never retrieved
         raise cancelled
     return future.result()

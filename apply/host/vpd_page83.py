@@ -1,7 +1,7 @@
-"""The target's port in a disk's identification page: how a path is told from the others where no transport names its ends.
+"""Extraction of the target port from a disk's VPD page 0x83, to identify paths whose transport reports no endpoints.
 
-The page (SPC-4, section 7.8.6, "Device Identification VPD page") is a list of designators, each of the disk itself, of the target's port
-or of the target. Of the port there may be a name (NAA or a SCSI name string), a relative number, and the number of its group.
+The page (SPC-4, section 7.8.6, "Device Identification VPD page") is a list of designators for the disk, the target port or the
+target. A port may have a name (NAA or SCSI name string), a relative number and a port group number.
 """
 
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ _HEADER = 4
 _OF_PORT = 1
 _NAA, _RELATIVE_PORT, _PORT_GROUP, _NAME = 3, 4, 5, 8
 _MOST = 64
-"""Designators that are looked at; real pages have fewer than ten."""
+"""The maximum number of designators that are examined. Real pages have fewer than ten."""
 
 
 class _Designator(NamedTuple):
@@ -22,23 +22,23 @@ class _Designator(NamedTuple):
 
 
 def target_port(page: bytes) -> str:
-    """The target's port in words that stay the same: its name; without one its relative number, and else its group. Empty if unknown.
+    """Return a stable identifier of the target port: its name, else its relative number, else its group, else "".
 
-    A name is unique in the world. The relative number beside it is left out: Linux targets count it up each time a LUN is exported again.
-    `page` are the bytes of `vpd_pg83`; anything that is no such page tells nothing.
+    A name is globally unique. The relative number is not added to it, because Linux targets increment that number each time a LUN
+    is exported again. `page` is the content of `vpd_pg83`. Any other data yields "".
     """
     name = number = group = ""
-    for found in _designators(page):
-        if found.association != _OF_PORT:
+    for designator in _designators(page):
+        if designator.association != _OF_PORT:
             continue
-        if found.type == _NAA and len(found.body) in (8, 16):
-            name = name or f"naa.{found.body.hex()}"
-        elif found.type == _NAME:
-            name = name or found.body.rstrip(b"\0").decode("ascii", "replace")
-        elif found.type == _RELATIVE_PORT and len(found.body) == 4:
-            number = number or str(int.from_bytes(found.body[2:], "big"))
-        elif found.type == _PORT_GROUP and len(found.body) == 4:
-            group = group or f"group{int.from_bytes(found.body[2:], 'big')}"
+        if designator.type == _NAA and len(designator.body) in (8, 16):
+            name = name or f"naa.{designator.body.hex()}"
+        elif designator.type == _NAME:
+            name = name or designator.body.rstrip(b"\0").decode("ascii", "replace")
+        elif designator.type == _RELATIVE_PORT and len(designator.body) == 4:
+            number = number or str(int.from_bytes(designator.body[2:], "big"))
+        elif designator.type == _PORT_GROUP and len(designator.body) == 4:
+            group = group or f"group{int.from_bytes(designator.body[2:], 'big')}"
     return name or number or group
 
 

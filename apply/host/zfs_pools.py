@@ -1,4 +1,4 @@
-"""ZFS pools, as far as the kernel and udev know them: no program is asked, for `zpool` hangs with a pool that does."""
+"""Discovery of ZFS pools from the kernel and udev's database. `zpool` is not used because it hangs when a pool hangs."""
 
 import os
 import re
@@ -9,19 +9,19 @@ _NAME = re.compile(r"[A-Za-z][A-Za-z0-9_.: -]*")
 
 
 def pools_on(numbers: Mapping[str, str], root: Path = Path("/")) -> dict[str, frozenset[str]]:
-    """The LUNs that carry each pool, imported or not, by its name; `numbers` has their WWIDs by device number (`major:minor`)."""
-    found: dict[str, set[str]] = {}
+    """Return the LUNs of each pool, imported or not, by pool name. `numbers` maps device numbers (`major:minor`) to WWIDs."""
+    pools: dict[str, set[str]] = {}
     for number, wwid in numbers.items():
-        told = dict(
+        properties = dict(
             line[2:].split("=", 1) for line in _read(root / "run/udev/data" / f"b{number}") if line.startswith("E:") and "=" in line
         )
-        if told.get("ID_FS_TYPE") == "zfs_member" and _NAME.fullmatch(told.get("ID_FS_LABEL", "")):
-            found.setdefault(told["ID_FS_LABEL"], set()).add(wwid)
-    return {name: frozenset(luns) for name, luns in found.items()}
+        if properties.get("ID_FS_TYPE") == "zfs_member" and _NAME.fullmatch(properties.get("ID_FS_LABEL", "")):
+            pools.setdefault(properties["ID_FS_LABEL"], set()).add(wwid)
+    return {name: frozenset(luns) for name, luns in pools.items()}
 
 
 def imported_pools(root: Path = Path("/")) -> frozenset[str]:
-    """The names of the pools that this host has imported."""
+    """Return the names of the pools that this host has imported."""
     try:
         with os.scandir(root / "proc/spl/kstat/zfs") as entries:
             return frozenset(entry.name for entry in entries if entry.is_dir())
