@@ -1,1 +1,1 @@
-"""What this node knows: versioned configuration, health streams, members, the matrix, and the SQLite file that keeps them."""
+"""A node's state: the replicated configuration, members, health streams and the health matrix, and their SQLite storage."""

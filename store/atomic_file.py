@@ -1,8 +1,9 @@
-"""Files of our own: whole or not there at all, and on the disk when a call returns, whatever happens to the machine.
+"""Atomic, durable file writes: a file is complete or absent, and is on disk when the call returns.
 
-What is written goes to `NAME.tmp` beside the file, is synced, and takes the file's name; then the directory is synced. A crash in between
-leaves the former file, and perhaps a temporary one, which the next write replaces. All functions raise OSError; then too the former file
-stands, unless only the last sync, that of the directory, failed.
+Content is written to `NAME.tmp` in the same directory, synced and renamed. Then the directory is synced. A crash in between leaves
+the previous file intact. It may also leave a temporary file, which the next write replaces.
+
+All functions raise OSError on failure. The previous file is then still in place, unless only the final sync of the directory failed.
 """
 
 import contextlib
@@ -15,7 +16,7 @@ TEMPORARY_SUFFIX = ".tmp"
 
 
 def write(path: Path, content: bytes, mode: int = 0o600, *, before_rename: Callable[[], None] = lambda: None) -> None:
-    """Put `content` in place of whatever file `path` is, with exactly this `mode`."""
+    """Atomically replace `path` with `content`, with exactly the given `mode`."""
     with _temporary(path, content, mode) as temporary:
         before_rename()
         temporary.rename(path)
@@ -23,9 +24,9 @@ def write(path: Path, content: bytes, mode: int = 0o600, *, before_rename: Calla
 
 
 def create(path: Path, content: bytes, mode: int = 0o600) -> None:
-    """Like `write`, for a file that must not be there yet; after an error it is not.
+    """Atomically create a file that must not exist yet. A failed call leaves no new file behind.
 
-    FileExistsError, which names the path, if anything is there; that stays as it is.
+    Raises FileExistsError, with the path, if the path already exists. The existing file is not changed.
     """
     with _temporary(path, content, mode) as temporary:
         try:
@@ -41,20 +42,20 @@ def create(path: Path, content: bytes, mode: int = 0o600) -> None:
 
 
 def prepare(path: Path, content: bytes, mode: int) -> Path:
-    """Write what is to take its place later by a rename, which needs no room; returns where it waits: `path` with the temporary suffix."""
+    """Write `content` to the temporary file for `path` and return its path. The later rename needs no free disk space."""
     with _temporary(path, content, mode) as temporary:
         return temporary
 
 
 def make_directory(directory: Path, mode: int) -> None:
-    """Make the directory, and those above it, unless it is there."""
+    """Create the directory and its parents if they do not exist."""
     if not directory.is_dir():
         directory.mkdir(mode=mode, parents=True, exist_ok=True)
         sync_directory(directory.parent)
 
 
 def sync_directory(directory: Path) -> None:
-    """Which names the directory has is on the disk."""
+    """Flush the directory's entries to disk."""
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
@@ -64,7 +65,7 @@ def sync_directory(directory: Path) -> None:
 
 @contextlib.contextmanager
 def _temporary(path: Path, content: bytes, mode: int) -> Iterator[Path]:
-    """The file under its temporary name, synced; removed again if it cannot be used, so that it takes no space of a full disk."""
+    """Write and sync the temporary file. It is removed on OSError, so that it uses no space on a full disk."""
     temporary = path.with_name(path.name + TEMPORARY_SUFFIX)
     temporary.unlink(missing_ok=True)
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

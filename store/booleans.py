@@ -1,4 +1,4 @@
-"""Words as people write them: one reading for files, arguments, requests and settings."""
+"""Parsing of booleans and cleanup of short user input, shared by files, arguments, requests and settings."""
 
 import re
 
@@ -10,21 +10,21 @@ _TOKEN = re.compile(r"(pmj[0-9]+\.)[\w-]+")
 
 
 def masked(text: str) -> str:
-    """A text for a message or a log: of a join token that stands in it only the beginning is left, for whoever has one can join."""
+    """Redact join tokens in a message or log line, because anyone who has a token can join. Only the prefix is kept."""
     return _TOKEN.sub(r"\1...", text)
 
 
 def bare(word: str) -> str:
-    """A digest or an edit's name without what came along when it was copied from a line of text: blanks, quotes, a comma, brackets."""
+    """Strip the whitespace, quotes and punctuation that may be copied along with a digest or an edit ID."""
     return word.strip(_AROUND)
 
 
 def truth(text: str) -> bool | None:
-    """What a word says, in upper or lower case; None for one that says neither."""
+    """Parse a boolean word, ignoring case. Return None if the word is not a boolean."""
     word = text.lower()
     return True if word in TRUE_WORDS else False if word in FALSE_WORDS else None
 
 
 def who(node: object, person: object) -> str:
-    """Who made an edit, as `alice@n1`; the node alone where no person is named."""
+    """Format the author of an edit as `alice@n1`, or as the node alone if no user is recorded."""
     return f"{person}@{node}" if person else str(node)

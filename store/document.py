@@ -1,7 +1,8 @@
-"""The folded configuration as plain data, which every other module reads.
+"""The current configuration as plain data, in the form that all other modules read.
 
-A document maps a key (`defaults`, `wwid/<WWID>`, `storage/<id>`, `overrides`) to that section's options. Option names are kebab-case,
-values are text as users write them; a storage's type is its option `type`; the overrides' text is the option `text`.
+A document maps a key (`defaults`, `wwid/<WWID>`, `storage/<id>`, `overrides`) to that section's options. Option names are
+kebab-case, and values are strings as users write them. A storage's type is stored in its `type` option. The text of the overrides
+is stored in the `text` option.
 """
 
 from collections.abc import Container, Iterable, Mapping
@@ -11,7 +12,7 @@ from operator import is_not
 Options = Mapping[str, str]
 Document = Mapping[str, Options]
 Changes = Mapping[str, Options | None]
-"""The sections that an edit sets, by key; None takes one away."""
+"""The sections that an edit sets, by key. None deletes a section."""
 
 DEFAULTS = "defaults"
 OVERRIDES = "overrides"
@@ -20,36 +21,39 @@ STORAGE_PREFIX = "storage/"
 
 
 def is_config_key(key: str) -> bool:
-    """Whether `key` is part of the `config` document (overrides have a document of their own; members, acks and cluster keys have none)."""
+    """Return whether `key` is part of the `config` document. The overrides are a separate document."""
     return key == DEFAULTS or key.startswith((WWID_PREFIX, STORAGE_PREFIX))
 
 
 def in_document(key: str) -> bool:
-    """Whether the key is part of a document; members, acknowledgements and the cluster's own keys are not."""
+    """Return whether `key` is part of either document. Members, acknowledgements and cluster keys are not."""
     return is_config_key(key) or key == OVERRIDES
 
 
 def config_keys(keys: Iterable[str]) -> list[str]:
-    """The keys of the `config` document in canonical order: defaults, LUNs by WWID, storages by id (plain code-point order)."""
+    """Return the keys of the `config` document in canonical order: defaults, LUNs by WWID, storages by ID (by code point)."""
     return sorted(filter(is_config_key, keys), key=config_rank)
 
 
 def config_rank(key: str) -> tuple[int, str]:
-    """What a key of the `config` document is sorted by."""
+    """Return the sort key for the canonical order of the `config` document."""
     return 1 if key.startswith(WWID_PREFIX) else 0 if key == DEFAULTS else 2, key
 
 
 def differing(before: Mapping[str, object], after: Mapping[str, object]) -> set[str]:
-    """The keys that come, go or get another value; quick where the others keep their very objects. No value may be None."""
+    """Return the keys that were added, removed or changed.
+
+    This is fast if unchanged values are the same objects in both mappings. No value may be None.
+    """
     if before is after:
         return set()
-    in_place = list(before) == list(after)  # then no key need be looked up
-    others = compress(after, map(is_not, after.values(), before.values() if in_place else map(before.get, after)))
-    found = {key for key in others if before.get(key) != after[key]}
-    none_went = in_place or len(before) + sum(key not in before for key in found) == len(after)
-    return found if none_went else found | (before.keys() - after.keys())
+    same_order = list(before) == list(after)  # with equal key order, no lookups are needed
+    candidates = compress(after, map(is_not, after.values(), before.values() if same_order else map(before.get, after)))
+    changed = {key for key in candidates if before.get(key) != after[key]}
+    none_removed = same_order or len(before) + sum(key not in before for key in changed) == len(after)
+    return changed if none_removed else changed | (before.keys() - after.keys())
 
 
 def beyond(keys: Iterable[str], others: Container[str]) -> set[str]:
-    """Those of `keys` that are not among `others`; unlike `keys - others` it makes no set of them all first."""
+    """Return the keys that are not in `others`. Unlike `keys - others`, this builds no intermediate set of all keys."""
     return {*filterfalse(others.__contains__, keys)}

@@ -1,9 +1,9 @@
-"""Errors that people see, and the one base class by which every face of the program recognises them.
+"""User-facing exceptions, with one base class that every interface of the program handles.
 
-PathmeshError            something a person can act on: one line, a stable code, a hint
+PathmeshError            an error that a user can act on: a one-line message, a stable code, a hint
 ├── UsageError           the request is malformed or refused (bad option, bad WWID, bad settings)
-├── ConflictError        a stale digest or an open conflict; nothing was changed
-└── UnavailableError     something this node needs cannot be reached or used now (socket, database, disk)
+├── ConflictError        the digest is stale or a conflict is open, and nothing was changed
+└── UnavailableError     a resource that this node needs is unavailable (socket, database, disk)
 """
 
 from collections.abc import Sequence
@@ -13,26 +13,26 @@ from store.codes.entry import Code
 
 
 def one_line(fault: object) -> str:
-    """A foreign fault's text as part of one line: a decoder quotes what it was sent, line breaks and all."""
+    """Return an error's text with unprintable characters escaped. Decoders quote their input, including line breaks."""
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in str(fault))
 
 
 def listed(names: Sequence[str], most: int) -> str:
-    """The first `most` names, and how many more there are."""
+    """Join the first `max_shown` names and count the rest, as in "a, b and 3 more"."""
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
 def _advice(code: str) -> str:
-    from store.codes.table import advice  # a command that goes well needs no table, and starts sooner without
+    from store.codes.table import advice  # imported lazily, so that successful commands start faster
 
     return advice(code)
 
 
 class PathmeshError(Exception):
-    """A fault that a person can act on.
+    """An error that a user can act on.
 
-    `message` is one line that names the place (file, line, field, peer), then what is wrong there, then the rule. `code` is stable and
-    machine readable. `hint` says what to do: if not given, what the table of codes advises, which may be nothing.
+    `message` is one line that gives the location (file, line, field, peer), then the problem, then the rule. `code` is stable and
+    machine-readable. `hint` says what to do. It defaults to the hint in the code table, which may be empty.
     """
 
     def __init__(self, message: str, *, code: str = "failed", hint: str = "") -> None:
@@ -42,9 +42,10 @@ class PathmeshError(Exception):
         self.hint = hint or _advice(code)
 
     def detached(self) -> Self:
-        """A copy without traceback and cause: to keep, and to raise what was kept.
+        """Return a copy without traceback and cause. Use it to store an error, and to raise a stored error.
 
-        An error in a variable of a frame that it went through keeps all that those frames hold, until the collector comes.
+        An exception that is stored in one of its own traceback's frames forms a reference cycle. That keeps the locals of all those
+        frames alive until the garbage collector runs.
         """
         copy = type(self).__new__(type(self), *self.args)
         vars(copy).update(vars(self))
@@ -52,21 +53,21 @@ class PathmeshError(Exception):
 
 
 class UsageError(PathmeshError):
-    """What was asked for is malformed or refused."""
+    """The request is malformed or was refused."""
 
     def __init__(self, message: str, *, code: str = "invalid", hint: str = "") -> None:
         super().__init__(message, code=code, hint=hint)
 
 
 class ConflictError(PathmeshError):
-    """The write was made from an older state than the present one, or touches a key in conflict."""
+    """The write is based on an outdated state, or changes a key that is in conflict."""
 
     def __init__(self, message: str, *, code: str = "conflict", hint: str = "") -> None:
         super().__init__(message, code=code, hint=hint)
 
 
 class UnavailableError(PathmeshError):
-    """Something that this node needs cannot be used now: others see it too, so its code is one of the table's."""
+    """A resource that this node needs is unavailable. The error is visible to others too, so its code must be in the code table."""
 
     code: Code
 

@@ -1,7 +1,7 @@
-"""Places at which a test can kill the process, to prove that every interruption is survived.
+"""Failpoints: named places where a test can kill the process, to verify crash recovery.
 
-Each place that must survive a crash calls `reach` with its name; the names live in `FAILPOINTS` and nowhere else, so a test can
-enumerate them. In a normal run a call costs one comparison.
+Each place that must survive a crash calls `failpoint` with its name. All names are listed in `FAILPOINTS`, so that tests can
+enumerate them. In a normal run, a call costs one comparison.
 """
 
 import os
@@ -41,7 +41,7 @@ _armed = os.environ.get("PATHMESH_FAILPOINT", "")
 
 
 def reach(name: str) -> None:
-    """Kill this process here (SIGKILL, as a power cut would) if `PATHMESH_FAILPOINT` names this place."""
+    """Kill this process with SIGKILL, simulating a power cut, if `PATHMESH_FAILPOINT` is set to `name`."""
     if name not in FAILPOINTS:
         raise LookupError(f"failpoint {name!r} is not in the table store/failpoints.py")
     if _armed == name:

@@ -1,6 +1,6 @@
-"""A durable map for things that one module alone owns: `(kind, id) -> bytes`.
+"""A durable key-value store, `(kind, id) -> bytes`, for data that a single module owns.
 
-The reconcile journal, the allow-list ownership manifest and the learned paths live here. What the bytes mean is the owner's business.
+It holds the reconcile journal, the allow-list ownership manifest and the path baselines. Each owner defines the format of its values.
 """
 
 from collections.abc import Iterable, Mapping
@@ -8,17 +8,17 @@ from typing import Protocol
 
 
 class Records(Protocol):
-    """The port. Every write is durable (fsynced) before it returns, and is all or nothing."""
+    """The key-value store interface. Every write is atomic and is durable (fsynced) before it returns."""
 
     async def load(self, kind: str) -> dict[str, bytes]:
-        """All records of `kind`, by id."""
+        """Return all records of `kind`, by ID."""
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
         """Write and remove records of one kind in one transaction."""
 
 
 class MemoryRecords:
-    """Records that live as long as the object: for tests and tools."""
+    """An in-memory implementation of `Records`, for tests and tools."""
 
     def __init__(self) -> None:
         self._records: dict[str, dict[str, bytes]] = {}

@@ -1,4 +1,4 @@
-"""Every bound of the program: its value, its reason, what happens at it, and the counter that counts it."""
+"""The table of all resource limits, each with its value, its reason, its effect and the counter that records it."""
 
 from dataclasses import dataclass
 
@@ -8,7 +8,7 @@ MIB = 1024 * KIB
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """One bound. `unit` is what is counted, `effect` what happens at the bound, `counter` the counter that shows it (or empty)."""
+    """One limit. `effect` describes what happens when it is reached. `counter` names the counter that records this, or is empty."""
 
     value: int
     unit: str
@@ -203,12 +203,12 @@ LIMITS: dict[str, Limit] = {
 
 
 def limit(name: str) -> int:
-    """The value of the bound `name`; a name that is not in the table is a fault of the program."""
+    """Return the value of the limit `name`. An unknown name is a bug and raises KeyError."""
     return LIMITS[name].value
 
 
 def web_connections() -> int:
-    """How many connections to the page's port there may be: strangers and sessions have bounds of their own, and all of them fit."""
+    """Return the connection limit of the web port: the sum of the limits for unauthenticated clients and for all sessions."""
     return limit("web_strangers") + limit("web_sessions") * limit("web_session_connections")
 
 

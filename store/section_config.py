@@ -1,15 +1,15 @@
-"""The SectionConfig text format: reading, canonical writing, digests.
+"""The SectionConfig text format: parser, canonical writer and digests.
 
-A file is a row of sections. A section is a header `type: id` in column 0, then one indented `key value` a line, then
-one empty line. Lines whose first non-blank character is `#` are comments and are lost when the file is written again.
-There is no quoting; only `comment` is percent-encoded, so that it can carry newlines and any character. The format is
-that of Proxmox VE's configuration files (PVE::SectionConfig). People write `key=value` and `key = value` too, and mean the same.
+This is the format of Proxmox VE's configuration files (PVE::SectionConfig). A file is a sequence of sections. A section consists of
+a header `type: id` in column 0, one indented `key value` property per line, and an empty line. `key=value` and `key = value` are
+accepted too. Lines whose first non-blank character is `#` are comments and are lost when the file is rewritten.
 
-A comment has two spellings, and both are read as the same value. The canonical text, which decides the digests, encodes all
-that is not plain ASCII; the text for people (`for_people`) only what would not be read back or not be seen.
+There is no quoting. Only the `comment` property is percent-encoded, so that it can contain newlines and any other character. It has
+two encodings, which parse to the same value. The canonical text, on which digests are computed, encodes everything except plain
+ASCII. The display text (`to_display_text`) encodes only characters that are invisible or would be misread.
 
-`defaults` (id `global`) and `wwid` are sections of their own kind; every other type is a storage of that type. What
-options mean is not known here: sections and properties that nobody knows are kept and written again as they are.
+`defaults` (ID `global`) and `wwid` are special section types. Every other type denotes a storage of that type. This module does not
+interpret options, so unknown sections and properties are preserved.
 """
 
 import hashlib
@@ -27,25 +27,25 @@ from store.text_decoding import InvalidText, Issue, remark, visible
 
 DEFAULTS_ID = "global"
 MAX_CONFIG_BYTES = limit("config_bytes")
-"""Size of the whole text in UTF-8; more is refused unread."""
+"""Maximum size of the whole text in UTF-8. Larger texts are rejected without parsing."""
 MAX_WWIDS = limit("wwid_sections")
-"""Number of `wwid` sections in one document."""
+"""Maximum number of `wwid` sections in one document."""
 MAX_VALUE_BYTES = limit("value_bytes")
-"""Size of one value in UTF-8, after decoding."""
+"""Maximum size of one value in UTF-8, after decoding."""
 MAX_ISSUES = 100
-"""A strict reading stops after so many issues; of a lenient one's notes, so many are kept."""
+"""Parsing stops after this many issues. Lenient parsing also keeps at most this many notes."""
 
-# Keys that a storage type cannot do without come before the others. The text decides the digest, and nodes of different
-# versions must agree on it: this table can never be extended.
+# Required options of a storage type are written before the others. The digest depends on the text, and nodes of different versions
+# must agree on it, so this table can never be extended.
 _REQUIRED_FIRST: Mapping[str, tuple[str, ...]] = {"lvm": ("vgname",)}
 
 _FLAGS = frozenset({"disable", "shared", "multipath"})
-"""What people write without a value where it is meant. Anything else would get a value that nobody gave it, as an alias `1`."""
+"""Options for which a missing value means 1. For any other option, that would invent a value, such as the alias `1`."""
 
 _BLANKS = " \t"
 _HEADER = re.compile(r"([a-z][a-z0-9-]*):[ \t]+([!-~]+)[ \t]*")
 _HEADER_AS_PVE = re.compile(r"(?=\S++(?:(?<=:)\s++\S++)?\s*+\Z)(\S+):\s*+(\S++)\s*", re.ASCII)
-"""The look ahead counts the words first: else each colon of a line that is no header would be tried, to the line's end."""
+"""The lookahead counts the words first. Without it, the match would scan to the end of the line from every colon of a non-header."""
 _PROPERTY = re.compile(r"[ \t]+([^ \t]+)(?:[ \t]++(.*[^ \t]))?[ \t]*")
 _ASSIGNED = re.compile(r"([A-Za-z][A-Za-z0-9_-]*)=(.*)")
 _UNINDENTED = re.compile(r"(?!(?:wwid|defaults)\b)[A-Za-z][A-Za-z0-9_-]*(?:[ \t]+|=)[^ \t].*")
@@ -55,22 +55,22 @@ _WORD = re.compile(r"[!-~]+")
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _COMMENT = re.compile(r"[ \t]*comment(?:[ \t]+|[:=])", re.IGNORECASE)
 _IS_COMMENT = re.compile(r"\A([ \t]+comment)=(?=[^ \t])", re.IGNORECASE)
-"""Words that stand at once behind the `=`; other values have no blanks in them."""
+"""Matches `comment=` directly followed by text. This needs its own pattern because only comments can contain spaces."""
 _DISABLES = re.compile(r"\s*disabled?(?![\w-])", re.IGNORECASE)
 _MERGE = re.compile(r"(?:<{7}|={7}|>{7})(?: .*)?")
 _COMMENT_LINE = re.compile(r"^(\tcomment )(.*)$", re.MULTILINE)
 _SECRET = re.compile(r"\A([\w-]*(?:password|secret|keyring|encryption-key))[\s:=]+\S.*", re.ASCII | re.IGNORECASE | re.DOTALL)
-"""An option of other SectionConfig files, such as Proxmox VE's storage.cfg."""
+"""Matches a secret option from other SectionConfig files, such as Proxmox VE's storage.cfg."""
 _COMMENT_SAFE = bytes(range(0x20, 0x7F)).replace(b":", b"")
 _MISREAD = re.compile(r"%(?=[0-9A-Fa-f]{2})|\A[\s=]|\s\Z")
-"""What would be read back as something else if it stood there as it is."""
+"""Characters that would not survive a round trip unless they are encoded."""
 
 
 @dataclass(frozen=True)
 class Section:
-    """One section as it stands in a text, its `comment` decoded and its bare `disable` read as "1".
+    """One parsed section, with its `comment` decoded and a bare `disable` read as "1".
 
-    `line` is that of the header, from 1; 0 if the section comes from elsewhere. `places` are the lines of its options.
+    `line` is the 1-based line of the header, or 0 if the section was not parsed from text. `option_lines` has the line of each option.
     """
 
     type: str
@@ -89,7 +89,7 @@ class Section:
 
 @dataclass(frozen=True)
 class Parsed:
-    """What a text holds. `issues` make it unusable; `notes` tell what a lenient reading made of its quirks."""
+    """The result of parsing. Any `issues` make the text unusable. `notes` describe how lenient parsing handled irregularities."""
 
     sections: tuple[Section, ...]
     issues: tuple[Issue, ...]
@@ -97,16 +97,17 @@ class Parsed:
 
 
 def own_words(line: str) -> int:
-    """Where in a line the words begin that people write as they like: a remark, or the value of `comment` (see `store.text_decoding`)."""
-    found = _COMMENT.match(line)
-    return found.end() if found else remark(line)
+    """Return the offset where a line's free text begins: a `#` comment or the value of `comment`. See `store.text_decoding`."""
+    match = _COMMENT.match(line)
+    return match.end() if match else remark(line)
 
 
 def parse(text: str, *, lenient: bool = False) -> Parsed:
-    """Read a text as `store.text_decoding` gives it; never raises.
+    """Parse text that `store.text_decoding` has decoded. Never raises.
 
-    Strictly, everything that is not the plain format is an issue. Leniently (for files that come from elsewhere) `notes` tell what was
-    dropped or changed. An issue is then only what is over a limit, and what could be about another LUN or disable it or not.
+    In strict mode, every deviation from the format is an issue. Lenient mode is for imported files and records in `notes` what was
+    dropped or changed. It reports an issue only for an exceeded limit, or where it is unclear which LUN is meant or whether a
+    section is disabled.
     """
     reader = _Reader(lenient)
     lines = reader.lines(text)
@@ -122,7 +123,7 @@ def parse(text: str, *, lenient: bool = False) -> Parsed:
 
 
 def _is_canonical(parsed: Parsed, lines: Sequence[str]) -> bool:
-    """Whether a text is exactly as it is written here: then a comment may begin with a `=` of its own."""
+    """Return whether the text is in canonical form. In that case, a leading `=` is part of a comment's value."""
     try:
         return not parsed.issues and write(to_document(parsed)) == "".join(f"{line}\n" for line in lines)
     except UsageError:
@@ -131,7 +132,7 @@ def _is_canonical(parsed: Parsed, lines: Sequence[str]) -> bool:
 
 @dataclass
 class _Reader:
-    """The state of one pass over a text."""
+    """Parser state for one pass over a text."""
 
     lenient: bool
     sections: dict[str, Section] = field(default_factory=dict)
@@ -139,28 +140,28 @@ class _Reader:
     notes: list[Issue] = field(default_factory=list)
     wwids: int = 0
     open: bool = False
-    """No empty line has ended the last section yet."""
+    """True until an empty line ends the latest section."""
     current: Section | None = None
-    """Where properties go; None in an open section that is being skipped."""
+    """The section that receives properties. None while an open section is being skipped."""
     blank: int = 0
-    """The first line of blanks alone since the section's last property: an end if a header follows, and else nobody can tell."""
+    """The first whitespace-only line since the last property, or 0. It ends the section if a header follows, else it is ambiguous."""
     assigned: list[Section] = field(default_factory=list)
     """Sections with a line `comment = words`."""
     text: str = ""
-    """The line that is being read."""
+    """The line that is being parsed."""
 
-    def quirk(self, line: int, what: str, reading: str = "ignored") -> None:
-        """Record a departure from the plain format; `reading` is what a lenient reader makes of it.
+    def quirk(self, line: int, what: str, handling: str = "ignored") -> None:
+        """Record a deviation from the format. `handling` describes what lenient mode does with it.
 
-        A line that disables something is never ignored: that would enable it.
+        A line that disables a section is never ignored, because that would enable the section.
         """
-        if not self.lenient or ("ignored" in reading and _DISABLES.match(self.text)):
+        if not self.lenient or ("ignored" in handling and _DISABLES.match(self.text)):
             self.issues.append(Issue(line, what))
         elif len(self.notes) < MAX_ISSUES:
-            self.notes.append(Issue(line, f"{what}: {reading}"))
+            self.notes.append(Issue(line, f"{what}: {handling}"))
 
     def lines(self, text: str) -> list[str]:
-        """The lines of a text without their line ends; none if it is too large."""
+        """Split the text into lines without line ends. Return no lines if the text is too large."""
         if len(text) > MAX_CONFIG_BYTES or len(text.encode(errors="surrogatepass")) > MAX_CONFIG_BYTES:
             self.issues.append(Issue(1, f"the text is larger than {MAX_CONFIG_BYTES} bytes"))
             return []
@@ -205,8 +206,8 @@ class _Reader:
         self.begin(number, Section(kind, name, {}, number))
 
     def no_header(self, number: int, line: str) -> None:
-        """A line in column 0 that begins no section. What follows it belongs to nothing known, least of all to the section before."""
-        what = f"{_shown(line)} is neither a section header ('type: id') nor an indented property"
+        """Handle an unindented line that is not a header. The properties below it must not be added to the previous section."""
+        problem = f"{_shown(line)} is neither a section header ('type: id') nor an indented property"
         if self.lenient and self.current is not None and _UNINDENTED.fullmatch(line):
             self.quirk(number, f"{_shown(line)} is not indented", "read as an option of the section above it")
             self.property(number, f" {line}")
@@ -214,17 +215,17 @@ class _Reader:
         if _MERGE.fullmatch(line):
             self.issues.append(Issue(number, f"{_shown(line)}: two versions of the text were merged here, and nobody chose one"))
         elif self.lenient and re.match(r"(?:wwid|defaults)\b", line):
-            self.issues.append(Issue(number, what))
+            self.issues.append(Issue(number, problem))
         else:
-            self.quirk(number, what, "ignored, with what is indented below it")
+            self.quirk(number, problem, "ignored, with what is indented below it")
         self.current = None
 
     def begin(self, number: int, section: Section) -> None:
         self.current = section
-        before = self.sections.get(section.key)
-        if before is not None:
-            what = "a second defaults section" if section.key == DEFAULTS else f"a second section {_shown(section.id)}"
-            self.quirk(number, f"{what} (the first is at line {before.line})", "it replaces the first")
+        previous = self.sections.get(section.key)
+        if previous is not None:
+            problem = "a second defaults section" if section.key == DEFAULTS else f"a second section {_shown(section.id)}"
+            self.quirk(number, f"{problem} (the first is at line {previous.line})", "it replaces the first")
             if not self.lenient:
                 return
             del self.sections[section.key]
@@ -279,10 +280,10 @@ class _Reader:
             self.quirk(number, f"the value of {_shown(key)} holds a control character")
             return
         if key == "disable":
-            said = truth(value)
-            if said is None:
+            disabled = truth(value)
+            if disabled is None:
                 self.issues.append(Issue(number, f"'disable' has the value {_shown(value)}: it stands alone, or with 0 or 1"))
-            if not said:
+            if not disabled:
                 return
             value = "1"
         elif key == "comment":
@@ -297,16 +298,18 @@ class _Reader:
 
 
 def write(document: Document) -> str:
-    """The canonical text of the config keys: defaults, then LUNs, then storages, sorted; byte-stable.
+    """Return the canonical, byte-stable text of the `config` document: defaults, LUNs, then storages, each sorted.
 
-    Within a section: `comment`, a bare `disable`, what the type requires, then the rest, sorted. Empty values are left
-    out. Raises UsageError for what the format cannot carry: control characters, blanks at either end, no type.
+    The order within a section is `comment`, a bare `disable`, the options that the type requires, and then the rest, sorted. Empty
+    values are omitted.
+
+    Raises UsageError for data that the format cannot represent: control characters, leading or trailing whitespace, or a missing type.
     """
     return "".join(write_section(key, document[key]) for key in config_keys(document))
 
 
 def write_section(key: str, options: Options) -> str:
-    """What `write` makes of one key of the `config` document, with the empty line that ends it."""
+    """Return the canonical text of one section of the `config` document, including its final empty line."""
     options = dict(options)
     kind, name = _header_of(key, options)
     if not _TYPE.fullmatch(kind) or not _WORD.fullmatch(name):
@@ -316,14 +319,14 @@ def write_section(key: str, options: Options) -> str:
 
 
 def for_people(text: str) -> str:
-    """A canonical text with its comments as people wrote them; `parse` reads the same values from it."""
+    """Convert canonical text to display text, with comments as users wrote them. Both parse to the same values."""
     if "%" not in text and "=" not in text:
         return text
     return _COMMENT_LINE.sub(lambda line: line[1] + _written(unquote_to_bytes(line[2]).decode()), text)
 
 
 def to_document(parsed: Parsed) -> dict[str, dict[str, str]]:
-    """The config part of a document; raises InvalidText with all issues."""
+    """Convert parsed sections to a `config` document. Raises InvalidText with all issues, if there are any."""
     if parsed.issues:
         raise InvalidText(parsed.issues)
     document: dict[str, dict[str, str]] = {}
@@ -335,9 +338,9 @@ def to_document(parsed: Parsed) -> dict[str, dict[str, str]]:
 
 
 def config_digest(document: Document) -> str:
-    """SHA-256 (hex) of the canonical text; an empty document has the digest of the empty text.
+    """Return the SHA-256 (hex) of the canonical text. An empty document has the digest of the empty string.
 
-    Total: a document that no text can carry (no edit made here is like that, but it may come from elsewhere) is hashed
+    This never fails. Local edits are always representable as text, but an edit from elsewhere may not be. Such a document is hashed
     as canonical JSON instead, so that equal documents still have equal digests.
     """
     try:
@@ -348,26 +351,26 @@ def config_digest(document: Document) -> str:
 
 
 def text_digest(text: str) -> str:
-    """SHA-256 (hex) of a text in UTF-8."""
+    """Return the SHA-256 (hex) of the text in UTF-8."""
     return hashlib.sha256(text.encode(errors="surrogatepass")).hexdigest()
 
 
 def apply_digest(config_digest: str, overrides_digest: str, rendering: int = 1) -> str:
-    """The digest of all that a node applies: SHA-256 (hex) of both digests, joined by a newline.
+    """Return the digest of everything that a node applies: the SHA-256 (hex) of both digests, joined by a newline.
 
-    `rendering` is the feature level that brought the way in which they are rendered; above 1 it is a third line.
+    `rendering` is the feature level that introduced the rendering rules in use. If it is above 1, it is hashed as a third line.
     """
     return text_digest("\n".join([config_digest, overrides_digest, *([str(rendering)] if rendering > 1 else [])]))
 
 
 def _header_of(key: str, options: dict[str, str]) -> tuple[str, str]:
-    """Type and id of a section; takes a storage's type out of its options."""
+    """Return the type and ID of a section. A storage's type is removed from `options`."""
     if key == DEFAULTS:
         return "defaults", DEFAULTS_ID
     if key.startswith(WWID_PREFIX):
         return "wwid", key.removeprefix(WWID_PREFIX)
     kind = options.pop("type", "")
-    # These would come back as sections of another kind.
+    # These types would not be parsed back as storages.
     if kind in ("defaults", "wwid"):
         raise _unwritable(key, f"no storage can have the type {kind!r}")
     return kind, key.removeprefix(STORAGE_PREFIX)
@@ -379,7 +382,7 @@ def _ordered(kind: str, options: Mapping[str, str]) -> list[str]:
 
 
 def _property_line(key: str, option: str, value: str) -> str:
-    """One line with its line end, or nothing for `disable 0`."""
+    """Return one property line with its line end, or an empty string for `disable 0`."""
     if not _WORD.fullmatch(option) or option.startswith("#"):
         raise _unwritable(key, f"no property can be named {_shown(option)}")
     try:
@@ -402,7 +405,7 @@ def _property_line(key: str, option: str, value: str) -> str:
 
 
 def _canonical_comment(raw: bytes) -> str:
-    """A comment's UTF-8 with all encoded that is not plain ASCII, and `%`, `:` and a blank at either end."""
+    """Percent-encode a UTF-8 comment: everything except plain ASCII, and also `%`, `:` and a leading or trailing space."""
     for byte in (ord("%"), *{*raw.translate(None, _COMMENT_SAFE)}):
         raw = raw.replace(bytes([byte]), b"%%%02X" % byte)
     if raw.startswith(b" "):
@@ -411,9 +414,12 @@ def _canonical_comment(raw: bytes) -> str:
 
 
 def _pair(key: str, value: str | None) -> tuple[str, str | None]:
-    """Key and value of a property, also where people put a `=` between them. Of options other than these two apply knows what they take."""
-    if value is None and (found := _ASSIGNED.fullmatch(key)):
-        return (found[1], found[2] or None) if found[1].lower() != "disable" else ("disable", found[2])
+    """Return the key and value of a property, allowing a `=` between them.
+
+    Only `comment` and `disable` are normalised further. The `apply` package knows the syntax of all other options.
+    """
+    if value is None and (match := _ASSIGNED.fullmatch(key)):
+        return (match[1], match[2] or None) if match[1].lower() != "disable" else ("disable", match[2])
     name = key.removesuffix("=").removesuffix(":").lower()
     if name not in ("comment", "disable"):
         return key, value
@@ -421,23 +427,23 @@ def _pair(key: str, value: str | None) -> tuple[str, str | None]:
 
 
 def _soft_blanks(line: str) -> str:
-    """The line with plain blanks before an option and behind its name, where they are others; the value keeps its own."""
+    """Replace no-break spaces before and after an option's name with plain spaces. The value is not changed."""
     blanks = f"{_BLANKS}\xa0"
     rest = line.lstrip(blanks)
-    name, hard, value = rest.partition("\xa0")
-    if hard and _WORD.fullmatch(name):
+    name, nbsp, value = rest.partition("\xa0")
+    if nbsp and _WORD.fullmatch(name):
         rest = f"{name} {value.lstrip(blanks)}"
     return line[: len(line) - len(line.lstrip(blanks))].replace("\xa0", " ") + rest
 
 
 def _written(comment: str) -> str:
-    """A comment as people write it; only what would be misread or is not seen (line ends, marks of direction) is encoded."""
+    """Encode only the characters of a comment that would be misread or are invisible, such as line ends and direction marks."""
     comment = _MISREAD.sub(_encoded, comment)
     return comment if comment.isprintable() else "".join(char if visible(char) else _percent(char) for char in comment)
 
 
-def _encoded(found: re.Match[str]) -> str:
-    return _percent(found[0])
+def _encoded(match: re.Match[str]) -> str:
+    return _percent(match[0])
 
 
 def _percent(char: str) -> str:
@@ -449,6 +455,6 @@ def _unwritable(key: str, why: str) -> UsageError:
 
 
 def _shown(text: str) -> str:
-    """A piece of somebody's text for a message: one line, quoted, cut at 60 characters, and without a password that it assigns."""
+    """Quote input for a message: on one line, truncated to 60 characters, and with any password redacted."""
     text = _SECRET.sub(r"\1 ...", text)
     return repr(text if len(text) <= 60 else text[:57] + "...")

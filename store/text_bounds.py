@@ -17,7 +17,7 @@ _TOML_TOKEN = re.compile(
 
 
 def check_length(data: bytes, most: int) -> None:
-    """Refuse more than `most` bytes. The caller reads `most + 1` bytes, so that a file that never ends is refused too."""
+    """Refuse more than `max_bytes` bytes. The caller reads `max_bytes + 1` bytes, so that an endless file is refused too."""
     if len(data) > most:
         issue = Issue(data.count(b"\n", 0, most) + 1, f"the file is longer than {most:,} bytes, or never ends")
         raise InvalidText([issue], hint="Check that this is the right file")
@@ -34,7 +34,7 @@ def check_toml_nesting(text: str) -> None:
 
 
 def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
-    most = limit("nesting_depth")
+    max_depth = limit("nesting_depth")
     brackets = dots = 0
     for token in tokens.finditer(text):
         match token[0]:
@@ -46,6 +46,6 @@ def _check_nesting(text: str, tokens: re.Pattern[str]) -> None:
                 dots += 1
             case "," | "=" | "\n":
                 dots = 0
-        if max(brackets, dots) > most:
-            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {most} levels)")
+        if max(brackets, dots) > max_depth:
+            issue = Issue(text.count("\n", 0, token.start()) + 1, f"values are nested too deeply (more than {max_depth} levels)")
             raise InvalidText([issue], hint="Check for missing closing brackets")

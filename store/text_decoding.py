@@ -1,10 +1,13 @@
-"""The one door for text: what people save, type or send becomes text here, or is refused with its places. Pure.
+"""Decoding of all user-supplied text: files, arguments and requests. This module does no I/O.
 
-Texts come as editors and systems save them: with a byte order mark, as UTF-16, with the line ends of Windows or of an old Mac. None of
-that changes what they say. A byte that is not UTF-8 is read as Windows-1252 where people write as they like, in remarks, comments and
-reasons, and line by line, so that one such byte changes nothing else. Anywhere else it is refused: nobody can tell what it should be.
+Input may have a byte order mark, be UTF-16, or use Windows or classic Mac line ends. All of these are normalised.
 
-Until that is decided, such a byte stays in the text as Python keeps it in arguments and file names (`surrogateescape`, PEP 383).
+Bytes that are not valid UTF-8 are read as Windows-1252 in *free text*, such as comments and reasons. This is done line by line, so
+that one such byte affects nothing else. Outside free text their meaning cannot be guessed, so they are rejected with their
+position.
+
+Until that decision is made, such bytes stay in the string as surrogates, as they do in Python's arguments and file names
+(`surrogateescape`, PEP 383).
 """
 
 import re
@@ -16,23 +19,23 @@ from unicodedata import category
 from store.errors import UsageError
 
 OwnWords = Callable[[str], int]
-"""Where in a line the words begin that people write as they like; the line's length if it has none."""
+"""A function that returns the offset where a line's free text begins, or the line's length if it has none."""
 
 _MOST_ISSUES = 100
-"""After so many the rest is not looked at: it is no text at all, or saved as something else as a whole."""
+"""Checking stops after this many issues. Such input is binary, or is entirely in another encoding."""
 
 _MARKS = re.compile(r"^\ufeff+", re.MULTILINE)
-"""Byte order marks: also within a text, where two were joined."""
+"""Byte order marks. They also occur in the middle of a text if files were concatenated."""
 _LONE = re.compile(r"[\udc80-\udcff]")
 _CONTROLS = bytes((*range(9), *range(13, 32), 127))
-"""What no text has; tabs, and the blanks that are left of printers, are judged by each format."""
+"""Control characters that are never valid. Each format has its own rules for tabs, vertical tabs and form feeds."""
 _SUSPECT = re.compile(f"[{re.escape(_CONTROLS.decode())}\udc80-\udcff]")
 _WINDOWS_1252 = {byte: char for byte in range(0x80, 0xA0) if (char := bytes([byte]).decode("cp1252", "ignore"))}
-"""What it has in place of the control characters of Latin-1. Five of these stay, as in browsers."""
+"""The Windows-1252 characters that replace Latin-1 control characters. Five are unassigned and stay, as in browsers."""
 
 
 class Issue(NamedTuple):
-    """Something wrong in a text; line and column count from 1, and no column is the whole line."""
+    """An error in a text. Line and column are 1-based, and column 0 means the whole line."""
 
     line: int
     message: str
@@ -43,7 +46,7 @@ class Issue(NamedTuple):
 
 
 class InvalidText(UsageError):
-    """A text that cannot be used; `issues` are all that is wrong with it, by line."""
+    """The text cannot be used. `issues` lists all of its errors, sorted by line."""
 
     def __init__(self, issues: Iterable[Issue], *, code: str = "invalid-text", hint: str = "") -> None:
         self.issues = tuple(sorted(issues, key=lambda issue: issue.line))
@@ -52,17 +55,20 @@ class InvalidText(UsageError):
 
 
 def remark(line: str) -> int:
-    """The own words of most formats: a line that begins with `#`."""
+    """Locate free text for most formats: the whole line is free text if it begins with `#`."""
     return 0 if line.lstrip().startswith("#") else len(line)
 
 
-def read_text(data: bytes, own_words: OwnWords = remark) -> str:
-    """The text that these bytes are, with LF line ends and without marks. Raises InvalidText."""
-    return settled(undecided(data), own_words)
+def read_text(data: bytes, find_free_text: OwnWords = remark) -> str:
+    """Decode bytes to text with LF line ends and no byte order marks. Raises InvalidText."""
+    return settled(undecided(data), find_free_text)
 
 
 def undecided(data: bytes) -> str:
-    """The same text, where it is not yet known what kind it is: for `settled`. Raises InvalidText for UTF-16 that is damaged."""
+    """Decode text whose format is not known yet. Pass the result to `finish_decoding` later.
+
+    Bytes that are not UTF-8 are kept as surrogates. Raises InvalidText for damaged UTF-16.
+    """
     encoding = utf16(data)
     if encoding:
         try:
@@ -76,59 +82,59 @@ def undecided(data: bytes) -> str:
     return _MARKS.sub("", _line_ends(text)) if "\ufeff" in text else _line_ends(text)
 
 
-def settled(text: str, own_words: OwnWords = remark) -> str:
-    """The text with every byte read that was not UTF-8. Raises InvalidText for each line that has what no text has."""
+def settled(text: str, find_free_text: OwnWords = remark) -> str:
+    """Decode the remaining bytes in free text. Raises InvalidText, with an issue per line, for other invalid characters."""
     if _is_plain(text):
         return text
     lines, issues = text.split("\n"), []
     for number, line in enumerate(lines, start=1):
         if _SUSPECT.search(line) is None:
             continue
-        own = own_words(line)
-        found = _SUSPECT.search(line, 0, own)
-        if found is None and "\r" in line:
-            found = re.search("\r", line)  # it may hide the end of a remark
-        if found is not None:
-            issues.append(Issue(number, _said(found[0]), found.start() + 1))
+        free_start = find_free_text(line)
+        invalid = _SUSPECT.search(line, 0, free_start)
+        if invalid is None and "\r" in line:
+            invalid = re.search("\r", line)  # a CR may hide the end of a comment
+        if invalid is not None:
+            issues.append(Issue(number, _said(invalid[0]), invalid.start() + 1))
             if len(issues) == _MOST_ISSUES:
                 break
-        lines[number - 1] = line[:own] + _windows(line[own:])
+        lines[number - 1] = line[:free_start] + _windows(line[free_start:])
     if issues:
         raise _no_text(issues)
     return "\n".join(lines)
 
 
 def comment(text: str) -> str:
-    """A comment or reason that came as an argument or in an address: what is not UTF-8 is read as Windows-1252, line by line."""
+    """Decode a comment or reason from an argument or a URL. Lines that are not UTF-8 are read as Windows-1252."""
     return "\n".join(map(_windows, text.split("\n"))) if has_bytes(text) else text
 
 
 def argument(text: str) -> str:
-    """A word of a command line without what a file left in it (`$(cat FILE)`): a byte order mark in front, a CR of its line ends."""
-    if has_bytes(text):  # of a UTF-16 file the shell has dropped the zeros; and the locale may know less than UTF-8
+    """Remove a leading byte order mark and CR line ends from a command-line argument. `$(cat FILE)` leaves them in."""
+    if has_bytes(text):  # the shell drops the NUL bytes of a UTF-16 file, and the locale may not be UTF-8
         text = _raw(text).removeprefix(BOM_UTF16_LE).removeprefix(BOM_UTF16_BE).decode("utf-8", "surrogateescape")
     return _line_ends(text.removeprefix("\ufeff").removesuffix("\r"))
 
 
 def visible(char: str) -> bool:
-    """Whether a character shows as itself, a blank of any width too, and does nothing else: moves no cursor, hides and turns no text."""
+    """Return whether a character displays as itself and does not move the cursor, hide text or reverse it. Any space counts."""
     return char.isprintable() or category(char) == "Zs"
 
 
 def has_bytes(text: str) -> bool:
-    """Whether there are still bytes in it that are not UTF-8."""
+    """Return whether the text still contains bytes that are not UTF-8."""
     return _LONE.search(text) is not None
 
 
 def written_out(text: str) -> str:
-    """The text for a message, with bytes that are not UTF-8 as `\\xf6`."""
+    """Return the text for use in a message, with bytes that are not UTF-8 escaped as `\\xf6`."""
     return _LONE.sub(lambda byte: f"\\x{ord(byte[0]) - 0xDC00:02x}", text)
 
 
 def utf16(data: bytes) -> str:
-    """The encoding of a text that is UTF-16, else nothing.
+    """Return the name of the encoding if the data is UTF-16, or an empty string otherwise.
 
-    Without a mark it is certain if the text begins in ASCII, and so is most of it: of each such character one byte is a zero.
+    Without a byte order mark, UTF-16 is recognised if the first character and most others are ASCII. Each of those has one zero byte.
     """
     if data.startswith(BOM_UTF16_LE):
         return "utf-16-le"
@@ -144,7 +150,7 @@ def utf16(data: bytes) -> str:
 
 
 def _is_plain(text: str) -> bool:
-    """Whether there is nothing suspect in it; for large texts far quicker than a search."""
+    """Return whether the text has no suspect characters. For large texts, this is much faster than a regex search."""
     try:
         raw = text.encode()
     except UnicodeEncodeError:
@@ -153,7 +159,7 @@ def _is_plain(text: str) -> bool:
 
 
 def _line_ends(text: str) -> str:
-    """LF for the line ends of Windows, also doubled by a second conversion, and for those of an old Mac, which knows no others."""
+    """Convert line ends to LF: CRLF, CRLF that was converted twice, and CR if the text has no other line ends (classic Mac)."""
     if "\r" not in text:
         return text
     text = text.replace("\r\r\n", "\n").replace("\r\n", "\n")
@@ -161,7 +167,7 @@ def _line_ends(text: str) -> str:
 
 
 def _windows(words: str) -> str:
-    """Words of one line, read as Windows-1252 if they are not UTF-8."""
+    """Decode part of one line as Windows-1252 if it is not UTF-8."""
     return _raw(words).decode("latin-1").translate(_WINDOWS_1252) if has_bytes(words) else words
 
 

@@ -1,4 +1,7 @@
-"""A thread for blocking calls. An executor's chained futures and their locks cost half as much processor time as an edit's commit."""
+"""A dedicated thread for blocking calls.
+
+An executor would do the same job, but its chained futures and their locks cost half as much CPU time as committing an edit.
+"""
 
 import asyncio
 import threading
@@ -11,7 +14,7 @@ _Call = tuple[asyncio.Future[Any], Callable[..., Any], tuple[Any, ...]]
 
 
 class Worker:
-    """Runs calls one after the other. One that is cancelled before its turn is not run."""
+    """Runs calls in order on one thread. A call that is cancelled before it starts is skipped."""
 
     def __init__(self, name: str = "store") -> None:
         self._calls: SimpleQueue[_Call | None] = SimpleQueue()
@@ -19,7 +22,7 @@ class Worker:
         threading.Thread(target=self._work, name=name, daemon=True).start()
 
     def run(self, function: Callable[..., _Result], *arguments: Any) -> asyncio.Future[_Result]:
-        """What the function returns or raises. RuntimeError after `end`."""
+        """Queue a call and return a future for its result. Raises RuntimeError after `shutdown`."""
         if self._ended:
             raise RuntimeError("the store is closed")
         future: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
@@ -27,14 +30,14 @@ class Worker:
         return future
 
     def end(self) -> None:
-        """Let the thread end after the calls that wait."""
+        """Stop the thread once the queued calls have finished."""
         self._ended = True
         self._calls.put(None)
 
     def _work(self) -> None:
         while call := self._calls.get():
             _carry_out(*call)
-            del call  # its result may be the whole log
+            del call  # release the result, which may be the whole edit log
 
 
 def _carry_out(future: asyncio.Future[Any], function: Callable[..., Any], arguments: tuple[Any, ...]) -> None:
@@ -43,11 +46,11 @@ def _carry_out(future: asyncio.Future[Any], function: Callable[..., Any], argume
     result, failure = None, None
     try:
         result = function(*arguments)
-    except BaseException as fault:
-        failure = fault
+    except BaseException as error:
+        failure = error
     try:
         future.get_loop().call_soon_threadsafe(_settle, future, result, failure)
-    except RuntimeError:  # the loop is closed: nobody waits
+    except RuntimeError:  # the loop is closed, so no caller is waiting
         return
 
 

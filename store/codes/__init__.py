@@ -1,1 +1,1 @@
-"""Every code that a node says, with its severity, its words and what to do about it."""
+"""The table of all problem codes that a node reports, each with its severity, description and hint."""

@@ -1,4 +1,4 @@
-"""How a node stands in its cluster: its membership, its connections, the log of edits, and what peers send."""
+"""Problem codes for a node's membership, its connections, the edit log, and data received from peers."""
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 

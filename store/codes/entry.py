@@ -1,7 +1,7 @@
-"""What the table holds of a code, and how its chapters are written.
+"""The building blocks of the code table: codes, severities, entries and chapters.
 
-`Code` is a type of its own, so mypy refuses a code that is no constant of a chapter. At run time it is plain text: what another node or an
-older version said is one too, and need not be in this table.
+`Code` is a distinct type, so mypy rejects any code that is not a constant defined by a chapter. At run time it is a plain string. A
+code from another node or an older version is also a `Code`, but may be missing from the table.
 """
 
 from enum import StrEnum
@@ -9,24 +9,25 @@ from typing import Literal, NamedTuple, NewType
 
 Code = NewType("Code", str)
 MaybeCode = Code | Literal[""]
-"""A code, or "" where there is nothing to say."""
+"""A code, or "" if there is nothing to report."""
 
 
 class Severity(StrEnum):
-    """How much it matters, worst first."""
+    """The severity of a code, worst first."""
 
-    ERROR = "error"  # data or access is at risk, or a node does not do its work: somebody has to act
-    WARNING = "warning"  # it works, and somebody should look
-    INFO = "info"  # it ends by itself, or is only worth knowing
+    ERROR = "error"  # data or access is at risk, or a node is not working: an admin must act
+    WARNING = "warning"  # still working, but an admin should check
+    INFO = "info"  # resolves automatically, or is purely informational
 
 
 ERROR, WARNING, INFO = Severity
 
 
 class Entry(NamedTuple):
-    """One code. `words` say what is so, without the facts of a case; `german` says the same on the page; `hint` is what to do.
+    """The table entry for one code.
 
-    A word in capitals stands for a fact, as in a manual page: `pathmesh storage create-vg ID`. An empty hint: nothing has to be done.
+    `description` is a generic message without case-specific details, and `german` is its translation for the web page. `hint` says
+    what to do, and is empty if no action is needed. Words in capitals are placeholders, as in `pathmesh storage create-vg ID`.
     """
 
     severity: Severity
@@ -36,7 +37,7 @@ class Entry(NamedTuple):
 
 
 class Chapter:
-    """A part of the table, and of its document: `about` introduces it there."""
+    """A group of related codes, which is also one section of the reference page. `about` is that section's introduction."""
 
     def __init__(self, title: str, about: str = "") -> None:
         self.title = title
@@ -44,7 +45,7 @@ class Chapter:
         self.entries: dict[Code, Entry] = {}
 
     def code(self, name: str, severity: Severity, words: str, german: str, hint: str = "") -> Code:
-        """Add a code; it is known by what this returns."""
+        """Add a code to the chapter and return its constant."""
         code = Code(name)
         assert code not in self.entries, f"{name} is there twice"
         self.entries[code] = Entry(severity, words, hint, german)

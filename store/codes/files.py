@@ -1,4 +1,4 @@
-"""What a node finds of its own files: restored, cloned, damaged; and why an agent does not start or a node does not join."""
+"""Problem codes for restored, cloned or damaged node files, and for failures to start an agent or to join a cluster."""
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 

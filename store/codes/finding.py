@@ -1,4 +1,4 @@
-"""One thing that wants somebody to act, or is worth knowing: why, on what, on which nodes, and what to do about it. Pure."""
+"""Findings: problems and notices, each with its cause, the affected resources and nodes, and a hint."""
 
 from collections.abc import Iterable
 from enum import StrEnum
@@ -12,7 +12,7 @@ _NAMED_HOSTS = 3
 
 
 class About(StrEnum):
-    """What a finding is about."""
+    """The kind of object that a finding concerns."""
 
     CLUSTER = "cluster"
     NODE = "node"
@@ -22,7 +22,7 @@ class About(StrEnum):
 
 
 class Finding(NamedTuple):
-    """One thing that is wrong, or worth knowing, and what to do about it."""
+    """One problem or notice, with a hint on what to do."""
 
     code: Code
     severity: Severity
@@ -30,9 +30,9 @@ class Finding(NamedTuple):
     hint: str = ""
     about: About = About.NODE
     ids: tuple[str, ...] = ()
-    """The LUNs (by WWID), storages or subsystems (by NQN) that it is about; empty if it is about none."""
+    """The affected LUNs (by WWID), storages or subsystems (by NQN), if any."""
     nodes: tuple[str, ...] = ()
-    """The nodes on which it is so."""
+    """The affected nodes."""
     arguments: tuple[tuple[str, str, str], ...] = ()
     """Values for the placeholders of `hint`, as (node, placeholder, value). They belong to the first of the `ids`.
 
@@ -40,7 +40,7 @@ class Finding(NamedTuple):
     """
 
     def instructions(self) -> str:
-        """Return the hint as people read it: its commands have the arguments of the first LUN and node, and say where to run them."""
+        """Return the hint for display. Its commands have the arguments of the first LUN and node, and say where to run them."""
         if not self.nodes:
             return self.hint
         node = self.nodes[0]
@@ -59,7 +59,7 @@ class Finding(NamedTuple):
         return f"{hint}. Do the same for the other {' and '.join(others)}" if others else hint
 
     def json(self) -> dict[str, Any]:
-        """As the doctor tells it."""
+        """Return the JSON form that the doctor report uses."""
         return {
             "code": self.code,
             "severity": self.severity,
@@ -71,7 +71,7 @@ class Finding(NamedTuple):
         }
 
     def problem(self) -> dict[str, Any]:
-        """As the status tells it among the problems."""
+        """Return the JSON form that the status uses in its list of problems."""
         hint = self.instructions()
         return {"code": self.code, "key": "", "option": "", "message": self.message, "hint": hint, "severity": self.severity}
 
@@ -86,9 +86,9 @@ def finding(
     ids: Iterable[str] = (),
     nodes: Iterable[str] = (),
 ) -> Finding:
-    """A finding as the table has its code.
+    """Create a finding with the defaults from the code table.
 
-    Who knows the facts of the case says them by `message` and `hint`, and by `severity` if they make it graver or milder.
+    Pass `message` and `hint` to give case-specific details, and `severity` if the case is more or less severe than usual.
     """
     entry = TABLE[code]
     return Finding(code, severity or entry.severity, message or entry.words, hint or entry.hint, about, tuple(ids), tuple(nodes))

@@ -1,4 +1,4 @@
-"""Completion of hints, so that the commands in them can be pasted. Pure.
+"""Completion of hints, so that the commands in them can be pasted.
 
 A hint in the code table is a template. Its commands are in backticks, and a word in capitals inside a command is a placeholder, as in
 `multipathd resize map MAP`. Outside commands only NODE is a placeholder, because words such as LUN are ordinary text there.

@@ -1,4 +1,4 @@
-"""How a host takes the configuration: multipathd, the programs that the agent runs, and what apply comes to."""
+"""Problem codes for applying the configuration to a host: multipathd, the programs that the agent runs, and apply results."""
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 

@@ -1,4 +1,4 @@
-"""Why a LUN is in its state on a node, and what is worth knowing of it although it works."""
+"""Problem codes that explain a LUN's state on a node, and flags for LUNs that work but need attention."""
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 

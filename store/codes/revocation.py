@@ -1,4 +1,4 @@
-"""Whom the cluster believes: evictions, keys, admins, and damage."""
+"""Problem codes for trust between members: evictions, keys, admins and damaged edits."""
 
 from store.codes.entry import ERROR, WARNING, Chapter
 

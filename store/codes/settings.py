@@ -1,4 +1,4 @@
-"""What the configuration sets, and what multipathd goes by all the same."""
+"""Problem codes for configured settings that are risky or that multipathd does not use."""
 
 from store.codes.entry import INFO, WARNING, Chapter
 

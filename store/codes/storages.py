@@ -1,4 +1,4 @@
-"""What a storage lacks on a node, and why a command on one is refused."""
+"""Problem codes for storages (LVM, iSCSI and Proxmox VE) and for refused storage commands."""
 
 from store.codes.entry import ERROR, INFO, WARNING, Chapter
 

@@ -1,4 +1,4 @@
-"""The one table of codes: doctor, command line, web page and documents take severity, words and advice from here. Pure."""
+"""The combined code table, from which the doctor, the command line, the web page and the docs get severities, descriptions and hints."""
 
 from collections.abc import Mapping
 
@@ -33,7 +33,7 @@ CHAPTERS = (
     JOIN,
     SIMULATED,
 )
-"""In the order of the document."""
+"""All chapters, in the order of the reference page."""
 
 TABLE: Mapping[Code, Entry] = {code: entry for chapter in CHAPTERS for code, entry in chapter.entries.items()}
 assert len(TABLE) == sum(len(chapter.entries) for chapter in CHAPTERS), "a code is in two chapters"
@@ -43,29 +43,29 @@ _PLACES = {code: place for place, code in enumerate(TABLE)}
 
 
 def explain(code: str) -> Entry | None:
-    """What the table has of a code; None for one that another version says."""
+    """Return the table entry for a code, or None for a code that only another version knows."""
     return TABLE.get(Code(code))
 
 
 def matters(code: str) -> bool:
-    """Whether somebody has to look at it; what another version says may want that too."""
+    """Return whether the code needs an admin's attention. Codes from other versions are assumed to need it."""
     entry = explain(code)
     return entry is None or entry.severity is not Severity.INFO
 
 
 def told(code: str) -> str:
-    """A code with its words; one of another version as it is."""
+    """Return the code followed by its description, or the code alone if it is from another version."""
     entry = explain(code)
     return f"{code}: {entry.words}" if entry is not None else code
 
 
 def advice(code: str, **facts: str) -> str:
-    """What to do about a code, with facts for words in capitals: `advice(VG_MISSING, ID="guests")`. Empty if nothing has to be done."""
+    """Return the code's hint with placeholders filled, as in `hint_for(VG_MISSING, ID="guests")`. Empty if no action is needed."""
     entry = explain(code)
     return fill(entry.hint, facts) if entry is not None else ""
 
 
 def worst_first(code: str) -> tuple[int, int, str]:
-    """Sorts codes: by severity, then as the table has them, those of other versions last."""
+    """Return a sort key that orders codes by severity and then by table order. Codes from other versions come last."""
     entry = explain(code)
     return (_GRAVITY[entry.severity], _PLACES[Code(code)], code) if entry is not None else (len(_GRAVITY), 0, code)

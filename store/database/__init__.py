@@ -1,1 +1,1 @@
-"""A node's SQLite file."""
+"""A node's SQLite database: schema, reads and writes, upgrades, export and retention."""

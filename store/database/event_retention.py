@@ -1,6 +1,7 @@
-"""Which events stay when there are too many: frequent ones do not push out rare ones, such as which node was offline.
+"""Retention of the event log, with separate limits for frequent and rare events.
 
-An event's body is a JSON object that begins with its kind.
+The separate limits keep frequent events from displacing rare ones, such as a node going offline. An event's body is a JSON object
+whose first member is its kind.
 """
 
 from collections import deque
@@ -9,29 +10,29 @@ from collections.abc import Iterable
 from store.limits import limit
 
 FREQUENT_KINDS = ("lun", "cell", "cells", "path-lost", "path-back", "paths-expected", "apply", "alarm", "more")
-"""What one fault may bring about many times."""
+"""The event kinds that a single failure can produce many times."""
 _KIND = b'{"kind":"'
 _FREQUENT = tuple(_KIND + kind.encode() + b'"' for kind in FREQUENT_KINDS)
 BEGINNING = max(map(len, _FREQUENT))
-"""So many bytes of a body tell its class."""
+"""How many leading bytes of a body are needed to classify the event."""
 
 
 def is_rare(body: bytes) -> bool:
-    """Whether an event is kept apart from the frequent ones."""
+    """Return whether the event counts towards the limit for rare events."""
     return body.startswith(_KIND) and not body.startswith(_FREQUENT)
 
 
 class EventBounds:
-    """The cursors of the events that are kept, by class."""
+    """The cursors of the retained events, divided into frequent and rare ones."""
 
     def __init__(self, kept: Iterable[tuple[int, bytes]]) -> None:
-        """`kept` gives cursor and body of each, in order."""
+        """Initialise from the `(cursor, body)` of each stored event, oldest first."""
         self._frequent: deque[int] = deque()
         self._rare: deque[int] = deque()
         self._take(kept)
 
     def add(self, rows: Iterable[tuple[int, bytes]]) -> list[int]:
-        """Take new events; returns the cursors of those that have to go."""
+        """Record new events and return the cursors of the events to delete."""
         self._take(rows)
         return [*_beyond(self._frequent, limit("events")), *_beyond(self._rare, limit("rare_events"))]
 

@@ -1,4 +1,4 @@
-"""A database as a stream of rows, and back; of any released schema."""
+"""Export of a database as a stream of rows, and import from such a stream, for any released schema."""
 
 import sqlite3
 from collections.abc import Iterable, Iterator
@@ -11,11 +11,11 @@ from sqlalchemy import URL, MetaData, NullPool, create_engine, insert
 from store.database.upgrade import make_schema
 
 Row = tuple[str, dict[str, Any]]
-"""The name of a table, and values by column."""
+"""A table name and the row's values by column."""
 
 
 class Snapshot:
-    """All that was committed at one moment, whatever is written meanwhile. Raises sqlite3.Error."""
+    """A consistent view of the committed data, unaffected by concurrent writes. Raises sqlite3.Error."""
 
     def __init__(self, connection: sqlite3.Connection) -> None:
         self._connection = connection
@@ -25,24 +25,27 @@ class Snapshot:
         self.meta: dict[str, bytes] = dict(connection.execute("SELECT name, value FROM meta").fetchall())
 
     def rows(self) -> Iterator[Row]:
-        """Every row, after a look for damage."""
-        ask = self._connection.execute
-        if (verdict := ask("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
+        """Check the database's integrity, then yield every row."""
+        execute = self._connection.execute
+        if (verdict := execute("PRAGMA quick_check(1)").fetchone()[0]) != "ok":
             raise sqlite3.DatabaseError(" ".join(verdict.split()))
-        for (table,) in ask("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY name").fetchall():
+        for (table,) in execute("SELECT name FROM sqlite_master WHERE type = 'table' ORDER BY name").fetchall():
             if not table.startswith(("sqlite_", "alembic_")):
-                yield from ((table, dict(row)) for row in ask(f'SELECT * FROM "{table}"'))
+                yield from ((table, dict(row)) for row in execute(f'SELECT * FROM "{table}"'))
 
 
 @contextmanager
 def snapshot(path: Path) -> Iterator[Snapshot]:
-    """The file as it is now. With WAL this holds up no writer."""
+    """Open a read-only snapshot of the database. In WAL mode, this does not block the writer."""
     with closing(sqlite3.connect(f"{path.absolute().as_uri()}?mode=ro", uri=True, isolation_level=None)) as connection:
         yield Snapshot(connection)
 
 
 def fill(path: Path, revision: str, rows: Iterable[Row]) -> None:
-    """Make a file of this schema with these rows; opening it brings it up to date. Raises SQLAlchemyError, ValueError."""
+    """Create a database with the given schema revision and rows. It is upgraded when it is next opened.
+
+    Raises SQLAlchemyError or ValueError.
+    """
     with create_engine(URL.create("sqlite", database=str(path)), poolclass=NullPool, hide_parameters=True).begin() as connection:
         make_schema(connection, revision)
         schema = MetaData()

@@ -1,6 +1,6 @@
-"""Edits that leave the log go to the history, which is bounded: the SQL of one rebase.
+"""SQL for installing a checkpoint and moving compacted edits from the log to the bounded history table.
 
-Runs inside the caller's transaction. Whatever is durable of it is durable as a whole, so base and log always fit together.
+These functions run inside the caller's transaction, so the checkpoint and the log always change together.
 """
 
 from collections.abc import Iterable
@@ -22,19 +22,19 @@ _REMOVE = text("DELETE FROM edits WHERE (actor, counter) IN (SELECT actor, count
 
 
 def next_position(connection: Connection) -> int:
-    """The first position that no edit ever had, neither in the log nor in the history."""
+    """Return the next position that no edit in the log or the history has used."""
     return 1 + max(connection.execute(select(func.max(table.c.position))).scalar() or 0 for table in (edits, history))
 
 
 def write_base(connection: Connection, body: bytes) -> None:
-    """Put this base in the place of the present one."""
+    """Replace the stored checkpoint."""
     row = upsert(base).values(id=1, body=body)
     connection.execute(row.on_conflict_do_update(index_elements=[base.c.id], set_={"body": row.excluded.body}))
 
 
-def retire(connection: Connection, gone: Iterable[Dot]) -> None:
-    """Move these edits from the log to the history; those that are not in the log are passed over."""
-    rows = [{"actor": dot.actor, "counter": dot.counter} for dot in gone]
+def retire(connection: Connection, dots: Iterable[Dot]) -> None:
+    """Move edits from the log to the history. Dots that are not in the log are ignored."""
+    rows = [{"actor": dot.actor, "counter": dot.counter} for dot in dots]
     if not rows:
         return
     connection.execute(_CHOOSE)
@@ -46,24 +46,24 @@ def retire(connection: Connection, gone: Iterable[Dot]) -> None:
 
 
 def replace_log(connection: Connection, log: Iterable[bytes]) -> int:
-    """Make the log exactly this one; what is not in it goes to the history. Returns the next free position."""
-    wanted = {signed.dot: signed.raw for signed in map(decode_edit, log)}
+    """Replace the whole log and return the next free position. Edits that are not in the new log move to the history."""
+    new_log = {signed.dot: signed.raw for signed in map(decode_edit, log)}
     rows = connection.execute(select(edits.c.actor, edits.c.counter, edits.c.raw))
-    retire(connection, [Dot(row.actor, row.counter) for row in rows if wanted.get(Dot(row.actor, row.counter)) != row.raw])
+    retire(connection, [Dot(row.actor, row.counter) for row in rows if new_log.get(Dot(row.actor, row.counter)) != row.raw])
     position = next_position(connection)
     connection.execute(delete(edits))
-    if wanted:
-        again = [{"actor": dot.actor, "counter": dot.counter, "raw": raw} for dot, raw in wanted.items()]
-        connection.execute(text("DELETE FROM history WHERE actor = :actor AND counter = :counter AND raw = :raw"), again)
+    if new_log:
+        restored = [{"actor": dot.actor, "counter": dot.counter, "raw": raw} for dot, raw in new_log.items()]
+        connection.execute(text("DELETE FROM history WHERE actor = :actor AND counter = :counter AND raw = :raw"), restored)
         connection.execute(
             insert(edits),
-            [{"position": position + n, "actor": d.actor, "counter": d.counter, "raw": raw} for n, (d, raw) in enumerate(wanted.items())],
+            [{"position": position + n, "actor": d.actor, "counter": d.counter, "raw": raw} for n, (d, raw) in enumerate(new_log.items())],
         )
-    return position + len(wanted)
+    return position + len(new_log)
 
 
 def past(before: int | None, most: int) -> Executable:
-    """The query for collected edits below a position, newest first: `(position, raw)`."""
+    """Return the query for `(position, raw)` of the compacted edits before a position, newest first."""
     query = select(history.c.position, history.c.raw).order_by(history.c.position.desc()).limit(most)
     if before is not None:
         query = query.where(history.c.position < before)
@@ -71,6 +71,7 @@ def past(before: int | None, most: int) -> Executable:
 
 
 def _trim(connection: Connection) -> None:
+    """Delete the oldest history entries that exceed the count or size limit."""
     used = 0
     sizes = select(history.c.position, func.length(history.c.raw)).order_by(history.c.position.desc())
     for number, (position, size) in enumerate(connection.execute(sizes), 1):

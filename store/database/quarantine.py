@@ -1,4 +1,4 @@
-"""Setting a damaged database aside: kept for whoever wants to look into it, out of the way of a new one."""
+"""Quarantine of a damaged database, which keeps it for inspection and makes way for a new one."""
 
 import re
 from contextlib import suppress
@@ -14,25 +14,26 @@ _ASIDE = re.compile(r"\.damaged-(\d+)")
 
 
 def set_aside(database: Path, why: str) -> Path:
-    """Move a database file that nobody has open, with its journal, to `<name>.damaged-<n>`; returns that path. `why` goes beside it.
+    """Move a closed database and its journal to `<name>.damaged-<n>`, and return that path.
 
-    At most three are kept: the oldest goes. UnavailableError `state-dir` if the directory cannot be changed.
+    `reason` is written to a `.why` file next to it. The oldest copies beyond `MAX_QUARANTINED` are deleted. Raises UnavailableError
+    (`state-dir`) if the directory cannot be changed.
     """
-    present = {
-        int(found[1]): path for path in database.parent.glob(f"{database.name}.damaged-*") if (found := _ASIDE.fullmatch(path.suffix))
+    existing = {
+        int(match[1]): path for path in database.parent.glob(f"{database.name}.damaged-*") if (match := _ASIDE.fullmatch(path.suffix))
     }
-    target = database.with_name(f"{database.name}.damaged-{max(present, default=0) + 1}")
+    target = database.with_name(f"{database.name}.damaged-{max(existing, default=0) + 1}")
     try:
-        for number in sorted(present, reverse=True)[KEPT - 1 :]:
-            for part in (*_PARTS, ".why"):
-                present[number].with_name(present[number].name + part).unlink(missing_ok=True)
-        for part in _PARTS:
+        for number in sorted(existing, reverse=True)[KEPT - 1 :]:
+            for suffix in (*_PARTS, ".why"):
+                existing[number].with_name(existing[number].name + suffix).unlink(missing_ok=True)
+        for suffix in _PARTS:
             with suppress(FileNotFoundError):
-                database.with_name(database.name + part).replace(target.with_name(target.name + part))
+                database.with_name(database.name + suffix).replace(target.with_name(target.name + suffix))
         target.with_name(target.name + ".why").write_text(why + "\n", encoding="utf-8")
-    except OSError as fault:
+    except OSError as error:
         raise UnavailableError(
-            f"{database}: the damaged file cannot be set aside: {fault.strerror}",
+            f"{database}: the damaged file cannot be set aside: {error.strerror}",
             code=STATE_DIR,
         ) from None
     return target

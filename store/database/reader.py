@@ -1,7 +1,7 @@
-"""History and events, read beside the writer: SQLAlchemy's asyncio engine over aiosqlite, on a connection that cannot write.
+"""A read-only connection for history and event queries, using SQLAlchemy's asyncio engine over aiosqlite.
 
-With WAL a reader sees all that was committed when its statement began, and neither waits for the writer nor holds it up. The libraries
-take several MB, so they are loaded at the first question.
+In WAL mode, a reader sees everything that was committed when its statement began. The reader and the writer do not block each
+other. The libraries use several MB of memory, so they are imported on the first query.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Reader:
-    """One connection, which answers one question after the other."""
+    """A read-only connection that runs one query at a time."""
 
     def __init__(self, path: Path, busy_ms: int) -> None:
         self._path = path
@@ -29,9 +29,10 @@ class Reader:
         self._closed = False
 
     async def rows(self, query: Executable) -> Sequence[Any]:
-        """All rows of a query; raises SQLAlchemy's DatabaseError.
+        """Return all rows of a query. Raises SQLAlchemy's DatabaseError.
 
-        What has begun runs to its end when the caller is cancelled: a statement left open would keep the WAL from being emptied.
+        A query that has started runs to completion even if the caller is cancelled, because an open statement would keep SQLite
+        from emptying the WAL.
         """
         await self._turn.acquire()
         self._asking = asyncio.create_task(self._ask(query))
@@ -39,7 +40,7 @@ class Reader:
         return await asyncio.shield(self._asking)
 
     async def close(self) -> None:
-        """Close the connection, after the questions that were asked."""
+        """Close the connection after the pending queries have finished."""
         async with self._turn:
             self._closed = True
             if self._engine is not None:
@@ -49,7 +50,7 @@ class Reader:
         if self._closed:
             raise RuntimeError(f"{self._path} is closed")
         if self._engine is None:
-            self._engine = await asyncio.to_thread(self._load)  # the imports would stop the loop for a tenth of a second
+            self._engine = await asyncio.to_thread(self._load)  # the imports would block the event loop for 0.1 s
         async with self._engine.connect() as connection:
             return (await connection.execute(query)).all()
 

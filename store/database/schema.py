@@ -1,13 +1,13 @@
-"""The tables of a node's SQLite file.
+"""The tables of a node's SQLite database.
 
-The base and the log of edits are the whole truth about the configuration, and are only changed together: clock, sibling values and
-members follow from them and are never stored beside them, so no two can disagree after a crash.
+The checkpoint (table `base`) and the edit log are the only source of the configuration, and they always change together. The clock,
+sibling values and members are derived from them and are not stored separately, so a crash cannot leave them inconsistent.
 """
 
 from sqlalchemy import Column, Float, Integer, LargeBinary, MetaData, Table, Text, UniqueConstraint
 
 REVISION = "0002"
-"""The schema that this version reads and writes; the newest file in store/migrations/versions."""
+"""The schema revision that this version reads and writes. It matches the newest file in store/migrations/versions."""
 
 metadata = MetaData()
 
@@ -22,10 +22,10 @@ edits = Table(
     Column("raw", LargeBinary, nullable=False),
     UniqueConstraint("actor", "counter", name="one_edit_per_dot"),
 )
-"""Every kept edit, in commit order, which is a causal order. A position is never used twice, not even one that moved to the history."""
+"""The edit log in commit order, which is a causal order. Positions are never reused, even after an edit has moved to the history."""
 
 base = Table("base", metadata, Column("id", Integer, primary_key=True), Column("body", LargeBinary, nullable=False))
-"""What the log stands on, in one row; none while nothing was ever collected."""
+"""The checkpoint, in a single row. The table is empty until the first compaction."""
 
 history = Table(
     "history",
@@ -36,7 +36,7 @@ history = Table(
     Column("raw", LargeBinary, nullable=False),
     UniqueConstraint("actor", "counter", name="one_past_edit_per_dot"),
 )
-"""The newest of the edits that are not in the log any more: only for people to look at."""
+"""The most recent edits that were removed from the log. They are kept only for display."""
 
 events = Table(
     "events",
@@ -45,7 +45,7 @@ events = Table(
     Column("at", Float, nullable=False),
     Column("body", LargeBinary, nullable=False),
 )
-"""The newest of what happened on this node."""
+"""This node's most recent events."""
 
 health = Table(
     "health",
@@ -54,7 +54,7 @@ health = Table(
     Column("stream", LargeBinary, nullable=False),
     Column("saved_at", Float, nullable=False),
 )
-"""The newest stream of each node, one blob a node."""
+"""The latest health stream of each node, as one blob per node."""
 
 records = Table(
     "records",
@@ -63,4 +63,4 @@ records = Table(
     Column("id", Text, primary_key=True),
     Column("value", LargeBinary, nullable=False),
 )
-"""What single modules keep (journal, ownership, learned paths, tokens)."""
+"""The key-value store of `store.kv` (journal, ownership, path baselines, tokens)."""

@@ -1,9 +1,13 @@
-"""A node's SQLite file: the only writer, durable before it returns.
+"""The single writer of a node's SQLite database.
 
-All statements run on one thread of their own with SQLAlchemy Core, so a transaction costs the event loop one hop. One connection, so its
-pages stay cached. Edits and records commit with `synchronous=FULL` (on the disk before the call returns), health with `NORMAL` (it is
-shown before it is written and may be lost with the power). WAL, and `BEGIN IMMEDIATE` by the `begin` hook: a deferred BEGIN fails at once
-when it turns into a write, whatever `busy_timeout` says. Only questions for history and events go another way: `store.database.reader`.
+All statements run on one dedicated thread with SQLAlchemy Core, so a transaction costs the event loop one thread switch. There is
+one connection, so its page cache stays warm. Only history and event queries use another connection, in `store.database.reader`.
+
+Edits and records are committed with `synchronous=FULL` and are on disk before the call returns. Health is committed with `NORMAL`,
+because it is shown before it is written and may be lost in a power cut.
+
+The database is in WAL mode. The `begin` hook issues `BEGIN IMMEDIATE`, because a deferred transaction that becomes a write can fail
+immediately, regardless of `busy_timeout`.
 """
 
 import fcntl
@@ -50,17 +54,19 @@ logger = logging.getLogger(__name__)
 BUSY_MS = 5_000
 FILE_NAME = "pathmesh.db"
 CHECKED_BYTES = 16 * 1024 * 1024
-"""Up to this size a file is checked as a whole when it is opened (some 10 ms)."""
+"""A database up to this size gets a full integrity check when it is opened, which takes about 10 ms."""
 CACHED_PAGES = 64
-"""Enough for the ends of all tables. Little else is read again, and a cache that grows takes fresh memory at each commit."""
+"""The page cache size, enough for the last pages of all tables. Little else is read again, and a growing cache allocates memory at
+every commit.
+"""
 _WRITE_VERSION = 18
-"""Its place in the file's header."""
+"""The offset of the write version in the SQLite file header."""
 _Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
 class Loaded:
-    """All that a node needs from its file at start."""
+    """The data that a node reads from its database at startup."""
 
     meta: dict[str, bytes]
     log: tuple[bytes, ...]
@@ -69,7 +75,7 @@ class Loaded:
 
 
 class Database:
-    """The open file. Every method may raise UnavailableError with `database-…` codes; after one, nothing of that call was kept."""
+    """An open database. Every method may raise UnavailableError with a `database-…` code, in which case the call stored nothing."""
 
     def __init__(self, path: Path, engine: Engine, lock: IO[bytes], worker: Worker, reader: Reader) -> None:
         self.path = path
@@ -101,9 +107,9 @@ class Database:
 
     @classmethod
     async def open(cls, state_dir: Path, *, busy_ms: int = BUSY_MS) -> "Database":
-        """Open or make the file in `state_dir` (which gets mode 0700), bring it up to date and lock it against a second agent.
+        """Open or create the database in `state_dir`, upgrade its schema and lock it against a second agent.
 
-        A file that some other program holds locked is waited for up to `busy_ms`, now and at every later call.
+        The directory gets mode 0700. If another program has locked the file, this and every later call wait for up to `busy_ms`.
         """
         worker = Worker()
         try:
@@ -113,111 +119,116 @@ class Database:
             raise
 
     async def load(self) -> Loaded:
-        """Everything that was committed."""
+        """Return the committed state that is needed at startup."""
         return await self._run(self._load)
 
     async def make_room(self) -> None:
-        """Make later commits quicker: see `store.database.wal_preallocate`."""
+        """Preallocate the WAL to speed up later commits. See `store.database.wal_preallocate`."""
         await self._run(self._make_room)
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
-        """Append edits to the log in one transaction; on the disk when it returns. Returns when that was (CLOCK_MONOTONIC, ns)."""
+        """Durably append edits to the log in one transaction. The result is the commit time (CLOCK_MONOTONIC, ns)."""
         return self._run(self._commit_edits, tuple(batch))
 
-    async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
-        """Put this base below the log in one transaction; on the disk when it returns.
+    async def rebase(self, base: bytes, compacted: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
+        """Durably install a checkpoint in one transaction.
 
-        Without `log` the edits of `gone` move to the history; else the log becomes exactly `log` (in its order; it must hold edits), and
-        whatever else was in it moves there.
+        Without `log`, the edits in `compacted` move to the history. Otherwise the log is replaced by `log`, which must contain
+        valid edits in log order, and all other edits move to the history.
         """
-        await self._run(self._rebase, base, tuple(gone), None if log is None else tuple(log))
+        await self._run(self._rebase, base, tuple(compacted), None if log is None else tuple(log))
 
     async def history(self, before: int | None, limit: int) -> list[tuple[int, bytes]]:
-        """Collected edits, newest first, at most `limit` of them: `(position, raw)`; `before`: only those below that position."""
+        """Return up to `limit` compacted edits as `(position, raw)`, newest first. `before` is an exclusive upper position."""
         return await self._read(past(before, limit))
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
-        """Add events `(cursor, wall time, body)`; the oldest of a class beyond its bound go. A crash of the host may lose the newest."""
+        """Append `(cursor, wall time, body)` events and delete those beyond the retention limits. A host crash may lose the newest."""
         await self._run(self._append_events, tuple(rows))
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
-        """The first `limit` events whose cursor is greater than `after`, oldest first."""
+        """Return the first `limit` events whose cursor is greater than `after`, oldest first."""
         return await self._read(select(events).where(events.c.cursor > after).order_by(events.c.cursor).limit(limit))
 
     async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
-        """The events of the last `span` cursors, oldest first. For the start, as `load` is: it needs no reader."""
+        """Return the events of the last `span` cursors, oldest first. This is for startup and does not open the read connection."""
         return await self._run(self._newest_events, span)
 
     @staticmethod
     def quarantine(state_dir: Path, why: str) -> Path:
-        """Set a damaged file aside that nobody has open; returns where it is now. See `store.database.quarantine`."""
+        """Quarantine a damaged, closed database and return its new path. See `store.database.quarantine`."""
         return set_aside(state_dir / FILE_NAME, why)
 
-    async def save_streams(self, streams: Mapping[str, bytes], gone: Iterable[str], saved_at: float) -> None:
-        """Write health rows and drop those of nodes that are gone; survives a crash of the process, perhaps not of the host."""
+    async def save_streams(self, streams: Mapping[str, bytes], removed: Iterable[str], saved_at: float) -> None:
+        """Write health rows and delete those in `removed`. This survives a process crash, but may not survive a host crash."""
         rows = [(node, blob, saved_at) for node, blob in streams.items()]
-        await self._run(self._save_streams, rows, tuple(gone))
+        await self._run(self._save_streams, rows, tuple(removed))
 
     async def put_meta(self, values: Mapping[str, bytes]) -> None:
-        """Write facts about the node itself; durable."""
+        """Durably write this node's metadata."""
         await self._run(self._write, self._put_meta, [{"name": n, "value": v} for n, v in values.items()])
 
-    async def begin_anew(self, facts: Mapping[str, bytes], log: Iterable[SignedEdit], forget: Iterable[str]) -> None:
-        """Belong to another cluster, in one durable transaction: these are all facts and edits, and records of these kinds are gone."""
-        await self._run(self._begin_anew, facts, tuple(signed.raw for signed in log), tuple(forget))
+    async def begin_anew(self, facts: Mapping[str, bytes], log: Iterable[SignedEdit], drop_kinds: Iterable[str]) -> None:
+        """Reset the database for another cluster, in one durable transaction.
 
-    def _begin_anew(self, facts: Mapping[str, bytes], log: tuple[bytes, ...], forget: tuple[str, ...]) -> None:
+        `metadata` and `log` replace the existing ones. The checkpoint, the history, health and the records of the kinds in
+        `drop_kinds` are deleted.
+        """
+        await self._run(self._begin_anew, facts, tuple(signed.raw for signed in log), tuple(drop_kinds))
+
+    def _begin_anew(self, facts: Mapping[str, bytes], log: tuple[bytes, ...], drop_kinds: tuple[str, ...]) -> None:
         with self._connection.begin():
             for table in (meta, edits, base, history, health):
                 self._connection.execute(delete(table))
-            self._connection.execute(delete(records).where(records.c.kind.in_(forget)))
+            self._connection.execute(delete(records).where(records.c.kind.in_(drop_kinds)))
             self._connection.execute(self._put_meta, [{"name": name, "value": value} for name, value in facts.items()])
             position = replace_log(self._connection, log)
         self._position = position
 
     async def load_records(self, kind: str) -> dict[str, bytes]:
-        """All records of a kind."""
+        """Return all records of a kind."""
         return await self._run(self._load_records, kind)
 
-    async def change_records(self, kind: str, put: Mapping[str, bytes], gone: Iterable[str] = ()) -> None:
-        """Write and remove records of one kind in one transaction; durable."""
-        await self._run(self._change_records, kind, dict(put), tuple(gone))
+    async def change_records(self, kind: str, put: Mapping[str, bytes], removed: Iterable[str] = ()) -> None:
+        """Durably write and delete records of one kind in one transaction."""
+        await self._run(self._change_records, kind, dict(put), tuple(removed))
 
     async def close(self) -> None:
-        """Close the file; what was committed stays."""
-        await self._reader.close()  # first: the last connection empties the WAL into the file, and must be able to write
+        """Close the database."""
+        await self._reader.close()  # the last connection to close empties the WAL into the file, so it must be the writer
         await self._worker.run(self._close)
         self._worker.end()
 
     async def _read(self, query: Executable) -> list[Any]:
         try:
             return [tuple(row) for row in await self._reader.rows(query)]
-        except DatabaseError as fault:
-            raise _unavailable(self.path, fault) from None
+        except DatabaseError as error:
+            raise _unavailable(self.path, error) from None
 
-    # -- on the store's thread ----------------------------------------------------------------------------------------
+    # -- code that runs in the worker thread --------------------------------------------------------------------------
 
     def _run(self, function: Callable[..., _Result], *arguments: Any) -> Awaitable[_Result]:
         return self._worker.run(self._mapped, function, arguments)
 
     def _mapped(self, function: Callable[..., _Result], arguments: tuple[Any, ...]) -> _Result:
+        """Call `function` at `synchronous=FULL` and map driver errors to UnavailableError."""
         try:
             if not self._syncs:
                 self._sync_again()
             return function(*arguments)
-        except DatabaseError as fault:
-            raise _unavailable(self.path, fault) from None
-        except sqlite3.Error as fault:
-            raise _unavailable(self.path, DatabaseError.instance(None, None, fault, sqlite3.Error)) from None
+        except DatabaseError as error:
+            raise _unavailable(self.path, error) from None
+        except sqlite3.Error as error:
+            raise _unavailable(self.path, DatabaseError.instance(None, None, error, sqlite3.Error)) from None
 
     @contextmanager
     def _relaxed(self) -> Iterator[None]:
-        """A transaction that does not wait for the disk. No other call runs until the connection does so again."""
+        """Run a transaction at `synchronous=NORMAL`. No other call runs until `FULL` is restored."""
         self._syncs = False
         self._driver.execute("PRAGMA synchronous = NORMAL")
         with self._connection.begin():
             yield
-        with suppress(sqlite3.Error):  # the next call tries again, and tells
+        with suppress(sqlite3.Error):  # the next call retries and reports the error
             self._sync_again()
 
     def _sync_again(self) -> None:
@@ -238,9 +249,9 @@ class Database:
             lengthen(self.path)
 
     def _commit_edits(self, batch: tuple[SignedEdit, ...]) -> int:
-        """On the driver's own connection: every edit waits for this on every node, and SQLAlchemy would treble its processor time."""
+        """Insert edits with the driver directly. Every node does this for every edit, and SQLAlchemy would triple the CPU time."""
         rows = [(position, s.edit.actor, s.edit.counter, s.raw) for position, s in enumerate(batch, self._position)]
-        if len(rows) == 1 and not self._driver.in_transaction:  # one statement is a transaction by itself
+        if len(rows) == 1 and not self._driver.in_transaction:  # a single statement is its own transaction
             reach("store.commit.before")
             self._driver.execute(self._insert_edits, rows[0])
         else:
@@ -253,12 +264,12 @@ class Database:
         reach("store.commit.after")
         return durable_at
 
-    def _rebase(self, body: bytes, gone: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
+    def _rebase(self, body: bytes, compacted: tuple[Dot, ...], log: tuple[bytes, ...] | None) -> None:
         position = self._position
         with self._connection.begin():
             write_base(self._connection, body)
             if log is None:
-                retire(self._connection, gone)
+                retire(self._connection, compacted)
             else:
                 position = replace_log(self._connection, log)
             reach("store.rebase.before")
@@ -268,17 +279,19 @@ class Database:
     def _append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
         if not rows:
             return
-        bounds, self._event_bounds = self._event_bounds, None  # looked up anew if this fails
+        retention, self._event_bounds = self._event_bounds, None  # reloaded by the next call if this one fails
         with self._relaxed():
-            if bounds is None:
-                beginning = func.substr(events.c.body, 1, BEGINNING)
-                bounds = EventBounds(
-                    (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, beginning).order_by(events.c.cursor))
+            if retention is None:
+                prefix = func.substr(events.c.body, 1, BEGINNING)
+                retention = EventBounds(
+                    (row[0], row[1]) for row in self._connection.execute(select(events.c.cursor, prefix).order_by(events.c.cursor))
                 )
             self._driver.executemany(self._insert_events, rows)
-            if gone := bounds.add((cursor, body) for cursor, _, body in rows):
-                self._connection.execute(delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in gone])
-        self._event_bounds = bounds
+            if expired := retention.add((cursor, body) for cursor, _, body in rows):
+                self._connection.execute(
+                    delete(events).where(events.c.cursor == bindparam("gone")), [{"gone": cursor} for cursor in expired]
+                )
+        self._event_bounds = retention
 
     def _newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
         last = select(func.max(events.c.cursor)).scalar_subquery()
@@ -286,10 +299,10 @@ class Database:
         with self._connection.begin():
             return [(row.cursor, row.at, row.body) for row in self._connection.execute(query)]
 
-    def _save_streams(self, rows: list[tuple[str, bytes, float]], gone: tuple[str, ...]) -> None:
+    def _save_streams(self, rows: list[tuple[str, bytes, float]], removed: tuple[str, ...]) -> None:
         with self._relaxed():
             self._driver.executemany(self._save_stream, rows)
-            self._driver.executemany(self._drop_stream, [(node,) for node in gone])
+            self._driver.executemany(self._drop_stream, [(node,) for node in removed])
 
     def _write(self, statement: Any, rows: list[dict[str, Any]]) -> None:
         with self._connection.begin():
@@ -301,11 +314,11 @@ class Database:
                 row.id: row.value for row in self._connection.execute(select(records.c.id, records.c.value).where(records.c.kind == kind))
             }
 
-    def _change_records(self, kind: str, put: dict[str, bytes], gone: tuple[str, ...]) -> None:
-        """On the driver's connection too: an apply has six of these."""
+    def _change_records(self, kind: str, put: dict[str, bytes], removed: tuple[str, ...]) -> None:
+        """Change records with the driver directly, for speed. Each apply makes six such calls."""
         with self._driver:
             self._driver.execute("BEGIN IMMEDIATE")
-            self._driver.executemany(self._drop_record, [(kind, name) for name in gone])
+            self._driver.executemany(self._drop_record, [(kind, name) for name in removed])
             self._driver.executemany(self._put_record, [(kind, name, value) for name, value in put.items()])
 
     def _close(self) -> None:
@@ -315,7 +328,7 @@ class Database:
 
 
 class DatabaseRecords:
-    """The `Records` port on the file."""
+    """The `Records` interface, backed by the database."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -328,12 +341,12 @@ class DatabaseRecords:
 
 
 def lock_directory(state_dir: Path) -> IO[bytes]:
-    """Make the state directory this process's alone, until the returned file is closed. UnavailableError if it cannot be."""
+    """Lock the state directory until the returned file is closed. Raises UnavailableError if that fails."""
     try:
         state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = (state_dir / "lock").open("ab")
-    except OSError as fault:
-        raise UnavailableError(f"{state_dir}: cannot be used as state directory: {fault.strerror}", code=STATE_DIR) from None
+    except OSError as error:
+        raise UnavailableError(f"{state_dir}: cannot be used as state directory: {error.strerror}", code=STATE_DIR) from None
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -355,46 +368,46 @@ def _open(cls: type[Database], state_dir: Path, worker: Worker, busy_ms: int) ->
         path.chmod(0o600)
         _check(engine, path)
         return cls(path, engine, lock, worker, Reader(path, busy_ms))
-    except BaseException as fault:
+    except BaseException as error:
         engine.dispose()
         lock.close()
-        if isinstance(fault, DatabaseError):
-            raise _unavailable(path, fault) from None
+        if isinstance(error, DatabaseError):
+            raise _unavailable(path, error) from None
         raise
 
 
 def _close_to_others(state_dir: Path) -> None:
-    """Leave the directory to its owner, whoever made it. A sticky one, as /tmp, is everybody's: closing it would break the host."""
+    """Restrict the directory to its owner. A sticky directory such as /tmp is skipped, because restricting it would break the host."""
     try:
         mode = state_dir.stat().st_mode
         if mode & 0o077 and not mode & stat.S_ISVTX:
             state_dir.chmod(mode & 0o700)
-    except OSError as fault:
-        logger.warning("%s: stays open to other users: %s; give it to the agent's user with chown", state_dir, fault.strerror)
+    except OSError as error:
+        logger.warning("%s: stays open to other users: %s; give it to the agent's user with chown", state_dir, error.strerror)
 
 
 def _check_header(path: Path) -> None:
-    """Find the damage that SQLite takes for a file of a later version, which it opens read-only (sqlite.org/fileformat.html, 1.3.3).
+    """Detect header damage that SQLite would mistake for a later file format and open read-only (sqlite.org/fileformat.html, 1.3.3).
 
-    To be called before SQLite has the file: closing any descriptor of it ends this process's locks.
+    Call this before SQLite opens the file, because closing any descriptor of a file releases this process's locks on it.
     """
     try:
         with path.open("rb") as file:
             header = file.read(_WRITE_VERSION + 1)
     except OSError:
-        return  # SQLite makes it, or says why not
+        return  # SQLite creates the file or reports the error
     if header.startswith(b"SQLite format 3") and header[_WRITE_VERSION:] > b"\x02":
         raise _corrupt(path, f"the header is damaged: its write version is {header[_WRITE_VERSION]}")
 
 
 def _check(engine: Engine, path: Path) -> None:
-    """Look for damage in the whole file if that is quick."""
+    """Check the integrity of the whole file, if it is small enough for that to be fast."""
     if path.stat().st_size > CHECKED_BYTES:
         return
     with engine.connect() as connection:
-        found = connection.exec_driver_sql("PRAGMA quick_check(1)").scalar()
-    if found != "ok":
-        raise _corrupt(path, str(found))
+        verdict = connection.exec_driver_sql("PRAGMA quick_check(1)").scalar()
+    if verdict != "ok":
+        raise _corrupt(path, str(verdict))
 
 
 def _engine(path: Path, busy_ms: int) -> Engine:
@@ -418,7 +431,7 @@ def _engine(path: Path, busy_ms: int) -> Engine:
 
 
 def _unavailable(path: Path, fault: StatementError) -> UnavailableError:
-    """The one place where the driver's errors become ours."""
+    """Map a driver error to an UnavailableError. This is the only place that does so."""
     text = str(fault.orig)
     if isinstance(fault, IntegrityError):
         return UnavailableError(f"{path}: {text}", code=DATABASE_REFUSED)
@@ -429,7 +442,7 @@ def _unavailable(path: Path, fault: StatementError) -> UnavailableError:
             return UnavailableError(f"{path}: locked by another process", code=DATABASE_LOCKED, hint=f"find it with: fuser {path}")
         if "readonly" in text or "read-only" in text or not os.access(path.parent, os.W_OK):
             return UnavailableError(f"{path}: {text}", code=DATABASE_READ_ONLY)
-        if "full" in text or _no_room(path.parent):  # no room for the -shm file reads "disk I/O error"
+        if "full" in text or _no_room(path.parent):  # lack of space for the -shm file is reported as "disk I/O error"
             return UnavailableError(f"{path}: the disk is full", code=DISK_FULL)
         return UnavailableError(f"{path}: {text}", code=DATABASE_FAILED)
     return _corrupt(path, text)

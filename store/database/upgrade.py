@@ -1,4 +1,4 @@
-"""Bring a database file to this version's schema; Alembic is loaded only when there is something to do."""
+"""Schema upgrades. Alembic is imported only when the database needs one."""
 
 import shutil
 import sqlite3
@@ -15,41 +15,43 @@ MIGRATIONS = Path(__file__).parents[1] / "migrations"
 
 
 def present_revision(connection: Connection) -> str | None:
-    """The schema revision that the file carries; None for a new file."""
-    found = connection.execute(text("SELECT name FROM sqlite_master WHERE type = 'table' AND name = 'alembic_version'")).scalar()
-    return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() if found else None
+    """Return the database's schema revision, or None for a new database."""
+    has_version_table = connection.execute(
+        text("SELECT name FROM sqlite_master WHERE type = 'table' AND name = 'alembic_version'")
+    ).scalar()
+    return connection.execute(text("SELECT version_num FROM alembic_version")).scalar() if has_version_table else None
 
 
 def bring_up_to_date(engine: Engine, path: Path) -> None:
-    """Upgrade the file if it is older, after a backup beside it; refuse it if it is newer.
+    """Upgrade an older database to the current schema, after writing a backup next to it.
 
-    Raises UnavailableError `database-newer` (a later version wrote the file) or `database-older` (it is from before the first release);
-    then nothing was changed.
+    Raises UnavailableError with the code `database-newer` if a later version wrote the file, or `database-older` if it predates the
+    first release. In both cases nothing is changed.
     """
     with engine.connect() as connection:
-        present = present_revision(connection)
-    if present == REVISION:
+        current = present_revision(connection)
+    if current == REVISION:
         return
-    known = _revisions()
-    if present is not None and present < min(known):
+    revisions = _revisions()
+    if current is not None and current < min(revisions):
         raise UnavailableError(
-            f"{path}: the database has schema {present}, from before the first release; this version reads {min(known)} and later",
+            f"{path}: the database has schema {current}, from before the first release; this version reads {min(revisions)} and later",
             code=DATABASE_OLDER,
             hint="move the state directory away and let the node join again; nothing was changed",
         )
-    if present is not None and present not in known:
+    if current is not None and current not in revisions:
         raise UnavailableError(
-            f"{path}: the database has schema {present}, this version knows up to {REVISION}",
+            f"{path}: the database has schema {current}, this version knows up to {REVISION}",
             code=DATABASE_NEWER,
         )
-    if present is not None:
+    if current is not None:
         backup_file(path, path.with_name(f"{path.name}.before-{REVISION}"))
     with engine.begin() as connection:
-        make_schema(connection, max(known))
+        make_schema(connection, max(revisions))
 
 
 def make_schema(connection: Connection, revision: str) -> None:
-    """Run the migrations up to this one. ValueError if there is none of that name."""
+    """Run the migrations up to `revision`. Raises ValueError if that revision does not exist."""
     from alembic import command
     from alembic.config import Config
 
@@ -68,7 +70,7 @@ def _revisions() -> set[str]:
 
 
 def backup_file(source: Path, target: Path) -> None:
-    """A consistent copy of a database that may be in use."""
+    """Write a consistent copy of a database that may be in use."""
     temporary = target.with_name(target.name + ".tmp")
     temporary.unlink(missing_ok=True)
     with sqlite3.connect(source) as original, sqlite3.connect(temporary) as copy:

@@ -1,7 +1,8 @@
-"""Room in SQLite's write-ahead log, made at the start.
+"""Preallocation of SQLite's write-ahead log (WAL) at startup.
 
-A commit that makes the file longer waits for the file system's journal too. SQLite uses the file again from its beginning after each
-checkpoint, but removes it at a clean stop. Zeros are no valid frames, so it ignores them (sqlite.org/fileformat.html, 4.1).
+A commit that extends the file must also wait for the file system's journal. SQLite reuses the file from its beginning after each
+WAL checkpoint, but deletes it on a clean shutdown. Zeros are not valid frames, so SQLite ignores the padding
+(sqlite.org/fileformat.html, 4.1).
 """
 
 import os
@@ -11,15 +12,19 @@ from pathlib import Path
 
 PAGE = bytes(4096)
 PAGES = 1024
-"""A little more than SQLite fills before a checkpoint."""
+"""The preallocated size in pages, slightly more than SQLite writes between WAL checkpoints."""
 SPARE_BYTES = 256 * 1024 * 1024
-"""A disk with less room than this keeps it for others."""
+"""Preallocation is skipped if the disk has less free space than this."""
 
 
 def lengthen(database: Path) -> None:
-    """Give the log its full length, if the disk allows. The caller holds the write lock; SQLite has no lock on this file to lose."""
+    """Extend the WAL to its full size if the disk has space.
+
+    The caller holds the write lock. Closing the file here is safe, because SQLite holds no lock on the WAL file itself.
+    """
     with suppress(OSError), Path(f"{database}-wal").open("r+b", buffering=0) as log:
         if shutil.disk_usage(database).free >= SPARE_BYTES:
             for _ in range(log.seek(0, os.SEEK_END) // len(PAGE), PAGES):
-                log.write(PAGE)  # one by one: the kernel would keep a large write in large pieces, and go through one at each commit
+                # Write page by page. The kernel would cache one large write in large chunks and process a whole chunk at every commit.
+                log.write(PAGE)
             os.fdatasync(log)

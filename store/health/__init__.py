@@ -1,1 +1,1 @@
-"""Health streams, and the matrix that they make."""
+"""Health data: the cells that nodes report, the signed streams that carry them, and the cluster-wide health matrix."""

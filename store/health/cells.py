@@ -1,4 +1,4 @@
-"""One cell of the matrix, as its own node reports it, and the small form in which every other node keeps it."""
+"""Health cells, each the state of one resource on one node, and the packed form in which other nodes store them."""
 
 import hashlib
 import sys
@@ -30,13 +30,13 @@ if TYPE_CHECKING:  # a default needs Python 3.13
     Value = typing_extensions.TypeVar("Value", default=Any)
 else:
     Value = TypeVar("Value")
-"""What stands in a cell's detail and measures. Only a decoder names it, to have the values checked while they are read."""
+"""The type of the values in a cell's detail and measures. Only decoders specify it, to validate the values while decoding."""
 
 
 class CellView(Protocol):
-    """What readers use of a cell, however it is kept.
+    """The read interface shared by `Cell` and `PackedCell`.
 
-    `detail` and `measures` may be decoded anew at each access: read them once, and not at all where the rest is enough.
+    `detail` and `measures` may be decoded on every access. Read them once, and avoid them if the other fields are enough.
     """
 
     @property
@@ -56,20 +56,20 @@ class CellView(Protocol):
     @property
     def key(self) -> tuple[str, str]: ...
 
-    def read(self, form: type[Form]) -> Form:
-        """The detail as the type of its kind, without decoding anything else; what has not the right form is left out."""
+    def read(self, detail_type: type[Form]) -> Form:
+        """Return the detail as the given type, without decoding anything else. Malformed parts are omitted."""
         ...
 
     def whole(self) -> "Cell":
-        """The cell with everything decoded."""
+        """Return the fully decoded cell."""
         ...
 
 
 class Cell(msgspec.Struct, Generic[Value], frozen=True, forbid_unknown_fields=False):
-    """What a node says of one resource.
+    """A node's report on one resource.
 
-    `detail` is content: a change of it is a change of the cell. `measures` is volatile (counters, countdowns, sd names): it travels with
-    the next change but never causes one. Both hold plain JSON values only. `observed_at` is wall time in seconds, for people only.
+    A change to `detail` is a change of the cell. `measures` is volatile (counters, countdowns, sd names): it is sent with the next
+    change but never triggers one. Both contain only plain JSON values. `observed_at` is wall time in seconds, for display only.
     """
 
     kind: str
@@ -82,20 +82,20 @@ class Cell(msgspec.Struct, Generic[Value], frozen=True, forbid_unknown_fields=Fa
 
     @property
     def key(self) -> tuple[str, str]:
-        """The resource that this cell is about."""
+        """The `(kind, id)` of the resource."""
         return (self.kind, self.id)
 
-    def read(self, form: type[Form]) -> Form:
-        """The detail as the type of its kind."""
-        return read(self.detail, form)
+    def read(self, detail_type: type[Form]) -> Form:
+        """Return the detail as the given type."""
+        return read(self.detail, detail_type)
 
     def whole(self) -> "Cell":
-        """Itself."""
+        """Return this cell, which is already decoded."""
         return self
 
 
 class LastKnown(Detail, frozen=True):
-    """What stands beside an unknown cell, as `last` in its detail: how it read when it was known."""
+    """The last known state of a cell that is now unknown. It is stored under `last` in the cell's detail."""
 
     state: str = ""
     reasons: Sequence[Code] = []
@@ -106,12 +106,12 @@ class _WithLast(Detail, frozen=True):
 
 
 def last_known(cell: CellView) -> LastKnown | None:
-    """How a cell read when it was known last; None if it tells nothing of that."""
+    """Return the cell's last known state, or None if the cell does not record one."""
     return cell.read(_WithLast).last
 
 
 def not_seen(cell: Cell, reason: str) -> Cell:
-    """What is left of a cell when its node cannot look: `unknown` for this reason, with what was known last beside it."""
+    """Mark a cell as `unknown` because its node cannot check the resource. The last known state is kept in the detail."""
     if cell.state == "unknown":
         return cell if cell.reasons == (reason,) else msgspec.structs.replace(cell, reasons=(reason,))
     last = {"state": cell.state, "reasons": list(cell.reasons), **{key: cell.detail[key] for key in ("flags",) if key in cell.detail}}
@@ -123,14 +123,15 @@ _body = msgspec.msgpack.Decoder(tuple[dict[str, Any], dict[str, Any]])
 _ZLIB_FRAME_BYTES = 6
 _raw_body = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw])
 _PLAIN = b"\x92"
-"""What a body begins with that is not compressed: a msgpack array of two. A zlib stream never does (RFC 1950, section 2.2: CM is 8)."""
+"""The first byte of an uncompressed body: a msgpack array of two. No zlib stream starts with it (RFC 1950, section 2.2: CM is 8)."""
 
 
 class PackedCell(msgspec.Struct, frozen=True, gc=False):
-    """A cell of another node: as it is read, with its detail and measures in a few hundred bytes instead of several thousand.
+    """Another node's cell, with its detail and measures packed into a few hundred bytes instead of several thousand.
 
-    A node holds the cells of all others and shows few of them at a time. Equal cells, packed alike, are equal without being decoded.
-    What rows are made from (state and reasons) is not in it, and names that every node repeats are kept once.
+    A node stores the cells of all other nodes but shows only a few at a time. Cells that were packed the same way can be compared
+    without decoding. State and reasons stay unpacked because matrix rows are built from them. Strings that all nodes repeat are
+    interned.
     """
 
     kind: str
@@ -139,34 +140,34 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
     reasons: tuple[Code, ...]
     observed_at: float
     body: bytes
-    """Detail and measures as one msgpack array, perhaps compressed; empty if both are."""
+    """Detail and measures as one msgpack array, possibly compressed. Empty if both are empty."""
 
     @property
     def key(self) -> tuple[str, str]:
-        """The resource that this cell is about."""
+        """The `(kind, id)` of the resource."""
         return (self.kind, self.id)
 
     @property
     def detail(self) -> dict[str, Any]:
-        """Decoded at each access."""
+        """The detail, decoded on every access."""
         return self._decoded()[0]
 
     @property
     def measures(self) -> dict[str, Any]:
-        """Decoded at each access."""
+        """The measures, decoded on every access."""
         return self._decoded()[1]
 
-    def read(self, form: type[Form]) -> Form:
-        """The detail as the type of its kind, decoded at each access."""
-        return read_packed(self._unpacked(), form) if self.body else form()
+    def read(self, detail_type: type[Form]) -> Form:
+        """Decode the detail as the given type. The result is not cached."""
+        return read_packed(self._unpacked(), detail_type) if self.body else detail_type()
 
     def whole(self) -> Cell:
-        """The cell that was packed."""
+        """Return the fully decoded cell."""
         detail, measures = self._decoded()
         return Cell(self.kind, self.id, self.state, self.reasons, detail, measures, self.observed_at)
 
     def encodable(self) -> Cell:
-        """The whole cell for a msgpack encoder alone: its detail and measures stay bytes."""
+        """Return a `Cell` whose detail and measures are raw msgpack. It is only suitable for passing to a msgpack encoder."""
         parts: Any = _raw_body.decode(self._unpacked()) if self.body else ({}, {})
         return Cell(self.kind, self.id, self.state, self.reasons, parts[0], parts[1], self.observed_at)
 
@@ -178,22 +179,22 @@ class PackedCell(msgspec.Struct, frozen=True, gc=False):
 
 
 def pack(cell: Cell) -> PackedCell:
-    """The small form of a cell that came as a message or from the disk. The order of a dict's items is not kept."""
+    """Pack a cell from a message or from disk. The order of dict items is not preserved."""
     return packed_as(cell, squeezed(canonical_body(cell)))
 
 
 def canonical_body(cell: Cell) -> bytes:
-    """Detail and measures as one msgpack array, with sorted keys."""
+    """Encode detail and measures as one msgpack array, with sorted keys."""
     return _canonical.encode((cell.detail, cell.measures))
 
 
 def squeezed(body: bytes) -> bytes:
-    """A `canonical_body`, compressed if that is shorter."""
+    """Compress a `canonical_body` if that makes it shorter."""
     return min(body, zlib.compress(body, 1), key=len) if len(body) > _ZLIB_FRAME_BYTES else body
 
 
 def packed_as(cell: Cell, body: bytes) -> PackedCell:
-    """The small form of a cell with this `canonical_body`, `squeezed` or not."""
+    """Pack a cell, given its `canonical_body` in compressed or uncompressed form."""
     if not cell.detail and not cell.measures:
         body = b""
     reasons: Any = tuple(map(sys.intern, cell.reasons))
@@ -201,27 +202,28 @@ def packed_as(cell: Cell, body: bytes) -> PackedCell:
 
 
 def content_hash(cell: Cell) -> bytes:
-    """SHA-256 of what makes the cell (32 bytes); volatile parts are left out, so equal hashes mean nothing to send."""
+    """Return the SHA-256 (32 bytes) of the cell's content. Volatile fields are excluded, so an equal hash means nothing to send."""
     return hashlib.sha256(_canonical.encode([cell.kind, cell.id, cell.state, cell.reasons, cell.detail])).digest()
 
 
 def renewed(before: Sequence[Cell], after: Sequence[Cell]) -> list[Cell] | None:
-    """The cells that are other objects than those in their places before; None unless both tell of the same resources, in one order.
+    """Return the cells in `after` that are not the same object as the cell at the same index in `before`.
 
-    Of a thousand maps a poll finds few changed, and the cells of all others stay the objects that they were.
+    Return None unless both list the same resources in the same order. Comparing identities is enough because a poll of a thousand
+    maps changes few of them, and reuses the cell objects of all others.
     """
     if len(before) != len(after):
         return None
-    found = []
-    for place in compress(count(), map(is_not, before, after)):
-        old, new = before[place], after[place]
+    changed = []
+    for index in compress(count(), map(is_not, before, after)):
+        old, new = before[index], after[index]
         if old.id != new.id or old.kind != new.kind:
             return None
-        found.append(new)
-    return found
+        changed.append(new)
+    return changed
 
 
 def is_repeated(cell: Cell, before: Cell) -> bool:
-    """Whether a cell is the one before but for its time, as far as that shows without looking into it: nobody changes a cell's dicts."""
+    """Return whether a cell equals `before` except for its time. Dicts are compared by identity, because they are never mutated."""
     same_measures = cell.measures is before.measures or not (cell.measures or before.measures)
     return cell.detail is before.detail and same_measures and cell.state == before.state and cell.reasons == before.reasons

@@ -1,6 +1,6 @@
-"""What a cell tells, as a type: made by the node that tells it, and read from what any node, of another version or in bad faith, has told.
+"""Typed access to a cell's detail, with tolerant decoding of data from nodes that run another version or are malicious.
 
-A detail travels as plain JSON values. Reading one never fails: what has not the right form is left out, and what lacks is as the type says.
+A detail is sent as plain JSON values. Decoding never fails: malformed parts are omitted, and missing fields get their defaults.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,14 +11,14 @@ from typing import Any, TypeVar, Union, get_args, get_origin, get_type_hints, is
 import msgspec
 
 WHOLE = "whole or not at all"
-"""Marks a list, as in `Annotated[Sequence[str], WHOLE]`, that would say something false without the items that are left out."""
+"""Marks a list that would be misleading with items omitted, as in `Annotated[Sequence[str], ALL_OR_NOTHING]`."""
 
 
 class Detail(msgspec.Struct, frozen=True, gc=False):
-    """What one kind of cell tells, or a part of that. Every field has a default, which holds where nothing is told."""
+    """Base class for the detail of one kind of cell, or for a part of it. Every field must have a default."""
 
     def told(self) -> dict[str, Any]:
-        """The plain values that travel, in the order of the fields; what is UNSET is absent."""
+        """Return the plain values to send, in field order. UNSET fields are omitted."""
         plain: dict[str, Any] = msgspec.to_builtins(self)
         return plain
 
@@ -28,65 +28,65 @@ _NOTHING = object()
 _SIMPLE = frozenset({str, int, bool})
 
 
-def read(found: object, form: type[Form]) -> Form:
-    """Plain values as this type."""
+def read(raw: object, detail_type: type[Form]) -> Form:
+    """Convert plain values to the given detail type, omitting malformed parts."""
     try:
-        return msgspec.convert(found, form)
+        return msgspec.convert(raw, detail_type)
     except msgspec.ValidationError:
-        return _salvaged(found, form)
+        return _salvaged(raw, detail_type)
 
 
-def read_packed(body: bytes, form: type[Form]) -> Form:
-    """The same of the first of two things in a msgpack array; the second is not looked at."""
+def read_packed(body: bytes, detail_type: type[Form]) -> Form:
+    """Decode the first element of a two-element msgpack array as the given detail type. The second element is ignored."""
     try:
-        detail: Form = _decoder(form).decode(body)[0]
+        detail: Form = _decoder(detail_type).decode(body)[0]
         return detail
     except msgspec.ValidationError:
-        return _salvaged(msgspec.msgpack.decode(body)[0], form)
+        return _salvaged(msgspec.msgpack.decode(body)[0], detail_type)
 
 
 @lru_cache(maxsize=64)
-def _decoder(form: type[Form]) -> "msgspec.msgpack.Decoder[tuple[Form, msgspec.Raw]]":
-    return msgspec.msgpack.Decoder(tuple[form, msgspec.Raw])  # type: ignore[valid-type]
+def _decoder(detail_type: type[Form]) -> "msgspec.msgpack.Decoder[tuple[Form, msgspec.Raw]]":
+    return msgspec.msgpack.Decoder(tuple[detail_type, msgspec.Raw])  # type: ignore[valid-type]
 
 
-def _salvaged(found: object, form: type[Form]) -> Form:
-    """Those fields of a detail that have the right form."""
-    if not isinstance(found, Mapping):
-        return form()
-    told: dict[str, Any] = {}
-    for field in _fields(form):
-        part: Any = _part(found[field.encode_name], field.type) if field.encode_name in found else _NOTHING
+def _salvaged(raw: object, detail_type: type[Form]) -> Form:
+    """Build a detail from those fields that are well-formed."""
+    if not isinstance(raw, Mapping):
+        return detail_type()
+    values: dict[str, Any] = {}
+    for field in _fields(detail_type):
+        part: Any = _part(raw[field.encode_name], field.type) if field.encode_name in raw else _NOTHING
         if part is not _NOTHING:
-            told[field.name] = {**field.default_factory(), **part} if is_typeddict(field.type) else part
-    return form(**told)
+            values[field.name] = {**field.default_factory(), **part} if is_typeddict(field.type) else part
+    return detail_type(**values)
 
 
 @lru_cache(maxsize=64)
-def _fields(form: type[Detail]) -> tuple[msgspec.structs.FieldInfo, ...]:
-    return msgspec.structs.fields(form)
+def _fields(detail_type: type[Detail]) -> tuple[msgspec.structs.FieldInfo, ...]:
+    return msgspec.structs.fields(detail_type)
 
 
-def _part(found: object, form: Any) -> Any:
-    """What of a value has the right form; `_NOTHING` if nothing has."""
-    form = getattr(form, "__supertype__", form)
-    if form in _SIMPLE:  # a long list of the wrong things must not cost much
-        return found if type(found) is form else _NOTHING
+def _part(raw: object, expected: Any) -> Any:
+    """Return the part of a value that matches the type, or `_INVALID` if no part does."""
+    expected = getattr(expected, "__supertype__", expected)
+    if expected in _SIMPLE:  # fast path, so that a long list of invalid items stays cheap
+        return raw if type(raw) is expected else _NOTHING
     try:
-        return msgspec.convert(found, form)
+        return msgspec.convert(raw, expected)
     except msgspec.ValidationError:
         pass
-    origin, inner = get_origin(form), get_args(form)
+    origin, type_args = get_origin(expected), get_args(expected)
     if origin in (Union, UnionType):
-        return next((part for each in inner if (part := _part(found, each)) is not _NOTHING), _NOTHING)
-    if isinstance(found, Mapping) and isinstance(form, type) and issubclass(form, Detail):
-        return _salvaged(found, form)
-    if isinstance(found, Mapping) and is_typeddict(form):
-        parts = ((name, _part(found[name], each)) for name, each in get_type_hints(form).items() if name in found)
+        return next((part for option in type_args if (part := _part(raw, option)) is not _NOTHING), _NOTHING)
+    if isinstance(raw, Mapping) and isinstance(expected, type) and issubclass(expected, Detail):
+        return _salvaged(raw, expected)
+    if isinstance(raw, Mapping) and is_typeddict(expected):
+        parts = ((name, _part(raw[name], hint)) for name, hint in get_type_hints(expected).items() if name in raw)
         return {name: part for name, part in parts if part is not _NOTHING}
-    if isinstance(found, Mapping) and origin is Mapping:
-        parts = ((name, _part(value, inner[1])) for name, value in found.items() if isinstance(name, str))
+    if isinstance(raw, Mapping) and origin is Mapping:
+        parts = ((name, _part(value, type_args[1])) for name, value in raw.items() if isinstance(name, str))
         return {name: part for name, part in parts if part is not _NOTHING}
-    if isinstance(found, list | tuple) and origin is Sequence:
-        return [part for each in found if (part := _part(each, inner[0])) is not _NOTHING]
-    return _NOTHING  # also what is annotated as WHOLE: its origin is Annotated
+    if isinstance(raw, list | tuple) and origin is Sequence:
+        return [part for item in raw if (part := _part(item, type_args[0])) is not _NOTHING]
+    return _NOTHING  # this includes lists marked ALL_OR_NOTHING, whose origin is Annotated

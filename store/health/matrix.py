@@ -1,7 +1,9 @@
-"""The matrix: Resource(kind, id) x Node -> Cell, a lattice of states, an expectation, and a roll-up policy per kind.
+"""The health matrix: one row per resource, one cell per node, and the roll-up of each row to a single state.
 
-Multipath maps are one kind of it and the outcome of apply another; nothing here knows what a path is. States order from mild to severe. A
-cell that is not known never hides a worse one and never reads as healthy.
+This module is generic and knows nothing about paths. Multipath maps are one kind of resource, and apply results are another. Each
+kind supplies its own expectations and diagnosis.
+
+States are ordered from mild to severe. An unknown cell never hides a worse state and is never shown as healthy.
 """
 
 from collections import Counter
@@ -17,7 +19,7 @@ from store.health.cells import CellView, last_known
 
 
 class CellState(StrEnum):
-    """What one node says of one resource, mild to severe (the order of definition)."""
+    """The state of one resource on one node. The members are defined from mild to severe."""
 
     ABSENT = "absent"
     HEALTHY = "healthy"
@@ -30,7 +32,7 @@ class CellState(StrEnum):
 
 
 class RollUp(StrEnum):
-    """What all nodes together say of one resource, mild to severe (the order of definition)."""
+    """The combined state of one resource across all nodes. The members are defined from mild to severe."""
 
     UNUSED = "unused"
     HEALTHY = "healthy"
@@ -51,12 +53,12 @@ _CARRIES = frozenset({CellState.HEALTHY, CellState.DEGRADED, CellState.FAILED, C
 
 
 def read_state(text: str) -> CellState:
-    """The state that a peer's text names; a name from another version reads as unknown."""
+    """Parse a state that a peer reported. A state from another version is read as unknown."""
     return _STATES.get(text) or CellState.UNKNOWN
 
 
 class Reporter(StrEnum):
-    """How far a node's word can be taken now."""
+    """How current a node's health report is."""
 
     FRESH = "fresh"
     STALE = "stale"
@@ -76,21 +78,21 @@ _SILENT = {
 
 
 class ShownCell(msgspec.Struct, frozen=True, gc=False):
-    """A cell as readers see it: what it reads now, why, and what its node said last."""
+    """A cell as it is shown: its effective state and reasons, and the cell that the node last reported."""
 
     state: CellState
     reasons: tuple[Code, ...]
     cell: CellView | None
 
     def whole(self) -> "ShownCell":
-        """The same with the cell decoded: for who reads more than once what is in it, and drops it soon."""
+        """Return a copy with the cell decoded. Use it to read the detail repeatedly, and do not keep it for long."""
         return ShownCell(self.state, self.reasons, self.cell.whole()) if self.cell is not None else self
 
 
 class Expectation(msgspec.Struct, frozen=True):
-    """Which nodes should carry a resource, and whether anybody uses it at all.
+    """The nodes that should have a resource, and whether the resource is in use at all (`wanted`).
 
-    `stray`: nobody should carry it, so losing sight of it worsens nothing.
+    `stray` means that no node should have the resource, so an unknown cell does not worsen the roll-up.
     """
 
     nodes: frozenset[str] = frozenset()
@@ -99,10 +101,10 @@ class Expectation(msgspec.Struct, frozen=True):
 
 
 def show_cell(cell: CellView | None, reporter: Reporter, *, expected: bool, settled: bool) -> ShownCell | None:
-    """What the matrix shows for one node.
+    """Return the effective cell for one node, or None if the node has no cell and none is expected.
 
-    None where there is nothing to show: no cell and none expected. `settled` is false while the reporter is still applying the present
-    configuration: an expected cell that it does not have yet is pending, not missing.
+    `settled` is false while the node is still applying the current configuration. An expected cell that it lacks is then pending
+    instead of missing.
     """
     if cell is None and not expected:
         return None
@@ -114,11 +116,12 @@ def show_cell(cell: CellView | None, reporter: Reporter, *, expected: bool, sett
 
 
 def roll_up(cells: Mapping[str, CellState], expectation: Expectation) -> RollUp:
-    """Many nodes' states as one.
+    """Combine the states of all nodes into one.
 
-    `cells` holds the shown states of every node that counts: nodes in maintenance are left out by the caller, and so is a node that is
-    not expected, not known, and was no carrier. Nodes that are expected, and nodes that carry the resource without being expected, are
-    considered; `unexpected` and `absent` cells worsen nothing.
+    `cells` has the effective state of every node that counts. The caller omits nodes in maintenance. It also omits a node that is
+    not expected, is unknown, and did not have the resource before.
+
+    Expected nodes are considered, and so are other nodes that have the resource. `unexpected` and `absent` cells never worsen the result.
     """
     considered = {node: state for node, state in cells.items() if node in expectation.nodes or state in _CARRIES}
     states = set(considered.values())
@@ -139,12 +142,12 @@ def roll_up(cells: Mapping[str, CellState], expectation: Expectation) -> RollUp:
 
 
 def worst(states: Iterable[RollUp]) -> RollUp:
-    """The most severe of the roll-ups; unused if there are none."""
+    """Return the most severe roll-up, or `unused` if there are none."""
     return max(states, key=lambda s: ROLL_UP_SEVERITY[s], default=RollUp.UNUSED)
 
 
 class Row(msgspec.Struct, frozen=True):
-    """One resource: its roll-up, what each node shows, and what somebody has to do about it."""
+    """One resource with its roll-up, each node's effective cell, and its findings."""
 
     kind: str
     id: str
@@ -152,11 +155,11 @@ class Row(msgspec.Struct, frozen=True):
     nodes: dict[str, ShownCell]
     findings: tuple[Finding, ...] = ()
     rank: float = float("inf")
-    """Of rows with findings, the lowest is named first."""
+    """The sort key for rows with findings. The lowest rank is listed first."""
 
 
 class Sources(msgspec.Struct, frozen=True):
-    """What a kind's rows are made from: each node's cells of the kind by id, how far each node's word goes, and what is expected."""
+    """The inputs for one kind's rows: each node's cells by ID, its freshness, and the nodes that are applying or in maintenance."""
 
     cells: Mapping[str, Mapping[str, CellView]]
     reporters: Mapping[str, Reporter]
@@ -165,7 +168,7 @@ class Sources(msgspec.Struct, frozen=True):
 
 
 class Judged(msgspec.Struct, frozen=True):
-    """What is to be said of a resource: its cells as they are shown, the findings, and how bad the roll-up is at least."""
+    """The diagnosis of a resource: its effective cells, its findings, and a lower bound for the severity of its roll-up."""
 
     nodes: Mapping[str, ShownCell]
     findings: tuple[Finding, ...] = ()
@@ -173,12 +176,12 @@ class Judged(msgspec.Struct, frozen=True):
 
 
 Judge = Callable[[str, Mapping[str, ShownCell], Expectation, Collection[str]], Judged]
-"""Judges a resource by its id, the cells of all nodes, what is expected, and the nodes that count nowhere."""
+"""Diagnoses a resource from its ID, the cells of all nodes, its expectation, and the nodes to exclude."""
 _NOTHING = Expectation()
 
 
 def unjudged(_id: str, shown: Mapping[str, ShownCell], _expectation: Expectation, _excluded: Collection[str]) -> Judged:
-    """Each cell as its node told it."""
+    """Return the cells unchanged and without findings. This is the default diagnosis."""
     return Judged(shown)
 
 
@@ -191,46 +194,46 @@ def build_rows(
     judge: Judge = unjudged,
     nothing: Expectation = _NOTHING,
 ) -> list[Row]:
-    """The rows of one kind, by id: of all ids that are expected or reported, or of `ids` alone.
+    """Build the rows of one kind, sorted by ID. Without `ids`, build a row for every ID that is expected or reported.
 
-    `nothing` is what is expected of an id that is not in `expectations`.
+    `default_expectation` applies to IDs that are not in `expectations`.
     """
-    wanted = set(expectations).union(*(by_id.keys() for by_id in sources.cells.values())) if ids is None else set(ids)
+    row_ids = set(expectations).union(*(by_id.keys() for by_id in sources.cells.values())) if ids is None else set(ids)
     rows = []
-    for name in sorted(wanted):
+    for name in sorted(row_ids):
         expectation = expectations.get(name, nothing)
-        shown: dict[str, ShownCell] = {}
-        for node, reporter in sources.reporters.items():
+        cells: dict[str, ShownCell] = {}
+        for node, freshness in sources.reporters.items():
             cell = sources.cells.get(node, {}).get(name)
             if cell is None and node not in expectation.nodes:
                 continue
-            found = show_cell(cell, reporter, expected=node in expectation.nodes, settled=node not in sources.unsettled)
-            if found is not None:
-                shown[node] = found
-        judged = judge(name, shown, expectation, sources.maintenance)
+            effective = show_cell(cell, freshness, expected=node in expectation.nodes, settled=node not in sources.unsettled)
+            if effective is not None:
+                cells[node] = effective
+        diagnosis = judge(name, cells, expectation, sources.maintenance)
         counted = {
-            node: found.state
-            for node, found in judged.nodes.items()
-            if node not in sources.maintenance and (node in expectation.nodes or _counts(found, expectation))
+            node: effective.state
+            for node, effective in diagnosis.nodes.items()
+            if node not in sources.maintenance and (node in expectation.nodes or _counts(effective, expectation))
         }
-        if shown or expectation.wanted or name in expectations:
-            state = worst((roll_up(counted, expectation), judged.least))
-            rows.append(Row(kind, name, state, dict(judged.nodes), judged.findings))
+        if cells or expectation.wanted or name in expectations:
+            state = worst((roll_up(counted, expectation), diagnosis.least))
+            rows.append(Row(kind, name, state, dict(diagnosis.nodes), diagnosis.findings))
     return rows
 
 
-def _counts(found: ShownCell, expectation: Expectation) -> bool:
-    """Whether a cell of a node that is not expected to have one counts.
+def _counts(effective: ShownCell, expectation: Expectation) -> bool:
+    """Return whether the cell of a node that is not expected to have the resource counts in the roll-up.
 
-    One that is not known does if the node was a carrier when that was known last: by its cell, or by what stands beside an unknown one.
+    An unknown cell counts only if its last known state shows that the node had the resource.
     """
-    if found.state is not CellState.UNKNOWN or found.cell is None:
+    if effective.state is not CellState.UNKNOWN or effective.cell is None:
         return True
-    return not expectation.stray and _last_known(found.cell) in _CARRIES
+    return not expectation.stray and _last_known(effective.cell) in _CARRIES
 
 
 def _last_known(cell: CellView) -> CellState:
-    """The last state of a cell that was not unknown, as its node told it; unknown if it told none."""
+    """Return the last state other than unknown that the node reported, or unknown if there is none."""
     if cell.state != CellState.UNKNOWN:
         return read_state(cell.state)
     last = last_known(cell)
@@ -238,6 +241,6 @@ def _last_known(cell: CellView) -> CellState:
 
 
 def count_states(rows: Iterable[Row]) -> dict[str, int]:
-    """How many rows roll up to each state, every state named."""
+    """Return the number of rows per roll-up state, including states with no rows."""
     counts = Counter(row.state for row in rows)
     return {state.value: counts[state] for state in RollUp}

@@ -1,7 +1,7 @@
-"""Health streams as they are kept on disk.
+"""The on-disk format of health streams.
 
-A node's row holds its whole stream. A large one may have a second row of the same form, with the entries that changed since: it counts
-only if it is newer, and leads to the hash that it names.
+Each node has one database row with its whole stream. A large stream may have a second *delta row* in the same format, with the
+entries that changed since. The delta row is used only if it is newer and the merged entries match its hash.
 """
 
 from collections.abc import Iterable, Iterator
@@ -15,11 +15,11 @@ from store.health.streams import SMALL_STREAM_BYTES, UNKNOWN_AGE_MS, CellEntry, 
 
 CELLS_A_TURN = 64
 SINCE = "/since"
-"""Behind a node's name, that of its second row. No node has a slash in its name."""
+"""The suffix of a node's name that forms the key of its delta row. Node names cannot contain a slash."""
 
 
 class StreamRow(msgspec.Struct, frozen=True):
-    """A stream as it is kept on disk."""
+    """The stored form of a stream."""
 
     node: str
     head: Head
@@ -33,45 +33,48 @@ _row_decoder = msgspec.msgpack.Decoder(StreamRow)
 
 
 def encode_stream(stream: HealthStream) -> bytes:
-    """The blob row of a stream."""
+    """Encode a stream as a database row."""
     return b"".join(encode_stream_in_turns(stream))
 
 
 def encode_stream_in_turns(stream: HealthStream, only: Iterable[Held] | None = None) -> Iterator[bytes]:
-    """The same of the stream as it is at the first step, after empty steps between which something else may run.
+    """Encode a stream incrementally, yielding empty chunks so that the caller can run other work in between.
 
-    With `only` these entries, it is a second row.
+    The result reflects the stream at the first step. If `only` is given, the result is a delta row with those entries.
     """
-    beginning, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
-    for held in tuple(stream.entries.values() if only is None else only):
-        entries.append(CellEntry(held.seq, held.cell.encodable()) if isinstance(held.cell, PackedCell) else held.entry())
+    header, entries = (stream.node, stream.head, stream.map_hash, stream.signature), []
+    for stored in tuple(stream.entries.values() if only is None else only):
+        entries.append(CellEntry(stored.seq, stored.cell.encodable()) if isinstance(stored.cell, PackedCell) else stored.entry())
         if len(entries) % CELLS_A_TURN == 0:
             yield b""
-    yield _row_encoder.encode(StreamRow(*beginning, tuple(entries)))
+    yield _row_encoder.encode(StreamRow(*header, tuple(entries)))
 
 
 def decode_stream(blob: bytes, now_ms: int, since: bytes | None = None) -> HealthStream:
-    """A stream from its rows, not fresh: its cells read unknown until the node is heard again. ValueError if the first is damaged."""
+    """Decode a stream from its row and optional delta row. Raises ValueError if the main row is damaged.
+
+    The stream is not fresh, so its cells are shown as unknown until the node reports again.
+    """
     row = _decoded(blob)
     compressed = len(blob) > 4 * SMALL_STREAM_BYTES or sum(mark(entry).size for entry in row.entries) > SMALL_STREAM_BYTES
     stream = _stream(row, (), compressed, now_ms)
-    with suppress(ValueError):  # the first row was true in its time, and the node is asked for the rest
-        if since is not None and (later := _decoded(since)).head.content > row.head.content and later.head.actor == row.head.actor:
-            return _stream(later, stream.entries.values(), compressed, now_ms)
+    with suppress(ValueError):  # the main row is still a valid older state, and the rest is fetched from the node
+        if since is not None and (delta_row := _decoded(since)).head.content > row.head.content and delta_row.head.actor == row.head.actor:
+            return _stream(delta_row, stream.entries.values(), compressed, now_ms)
     return stream
 
 
 def _decoded(blob: bytes) -> StreamRow:
     try:
         return _row_decoder.decode(blob)
-    except msgspec.MsgspecError as fault:
-        raise ValueError(f"a damaged health row: {one_line(fault)}") from None
+    except msgspec.MsgspecError as error:
+        raise ValueError(f"a damaged health row: {one_line(error)}") from None
 
 
 def _stream(row: StreamRow, before: Iterable[Held], compressed: bool, now_ms: int) -> HealthStream:
     stream = HealthStream(row.node, row.head, UNKNOWN_AGE_MS, now_ms)
     entries = (hold_foreign(entry, compressed=compressed) for entry in row.entries)
-    stream.hold({held.cell.key: held for held in (*before, *entries)})
+    stream.hold({stored.cell.key: stored for stored in (*before, *entries)})
     stream.signature = row.signature
     stream.fresh = False
     if stream.map_hash != row.map_hash:

@@ -1,18 +1,19 @@
-"""Health streams: what each node reports of itself, how it merges, and how old it is.
+"""Health streams: each node's signed, versioned map of its own cells, replicated by deltas.
 
-Theory of operation. A stream belongs to one node and only that node writes it. `(epoch, seq)` orders its contents: the epoch is a boot
-counter, seq counts content changes within it from 0. Every cell carries the seq at which it last changed; a removed cell stays as an
-`absent` entry. So a delta from any base is "the cells with a greater seq", any holder can make one for any receiver, and merging is
-newest per cell.
+A stream has a single writer, the node that it describes. `(epoch, seq)` orders its content. The epoch is a boot counter, and seq
+counts the content changes within an epoch from 0. Every cell carries the seq of its last change, and a removed cell remains as an
+`absent` tombstone. A delta from any base therefore consists of the cells with a greater seq. Any node that has the stream can
+produce a delta for any receiver, and merging keeps the newest version of each cell.
 
-The *beat* counts heartbeats; it moves while the content stands still. Ages need no synchronised clocks: a beat travels with the
-milliseconds it has already lived, and each holder adds its own holding time on its own clock that runs on during suspend.
+`beat` counts heartbeats and advances even if the content does not change. Ages need no synchronised clocks. A heartbeat is sent
+with its age in milliseconds, and each node adds the time for which it has held it, measured on a clock that keeps running during
+suspend.
 
-At every beat the node signs where its stream stands: the position, the beat, and the hash and size of the whole map, every entry of it
-with all that it holds. A receiver that merged up to seq must arrive at that hash, or it asks for the whole map again; so whoever relays
-a stream can neither change nor leave out anything, nor make up a beat. What is not signed is the age, which every hop adds to.
+At every heartbeat, the node signs the stream's position, the heartbeat counter, and the hash and size of the whole map. The hash
+covers every field of every entry. A receiver must arrive at that hash after merging, or it requests the whole map again. A relay
+can therefore neither change nor omit anything, nor forge a heartbeat. Only the age is unsigned, because every hop adds to it.
 
-The cells of others are held packed: a hundred nodes of five hundred maps are fifty thousand cells.
+Other nodes' cells are stored packed, because a hundred nodes with five hundred maps each have fifty thousand cells.
 """
 
 import hashlib
@@ -35,21 +36,21 @@ from store.limits import limit
 
 ABSENT = "absent"
 UNKNOWN_AGE_MS = 2**40
-"""The age of a beat that came from the disk: nobody knows how long it lay there. It adds up with real time and is always stale."""
+"""The age of a heartbeat loaded from disk, whose real age is unknown. Elapsed time can be added to it, and it is always stale."""
 DETAIL_DEPTH = 12
 SMALL_STREAM_BYTES = 16 * 1024
-"""Cells of a map up to this size are held without compression, which would save little and is paid for at every change and reading."""
+"""The cells of a map up to this size are stored uncompressed. Compression would save little and slow down every change and read."""
 _Count = Annotated[int, Meta(ge=0, le=2**53)]
 
 
 TAG_BYTES = 8
-"""How much of its clock's hash a node tells with each beat."""
+"""How many bytes of the hash of its vector clock a node sends with each heartbeat."""
 
 
 class Head(msgspec.Struct, frozen=True, array_like=True):
-    """Where a stream stands: order by `(epoch, seq)` for content and by `(epoch, beat)` for life.
+    """The position of a stream. `(epoch, seq)` orders its content, and `(epoch, beat)` orders its heartbeats.
 
-    `clock_tag` is the beginning of the hash of the clock that its node had committed then: it tells everybody which edits all have.
+    `clock_tag` is a prefix of the hash of the node's committed vector clock. From these tags, nodes learn which edits all members have.
     """
 
     actor: Annotated[bytes, Meta(min_length=16, max_length=16)]
@@ -75,10 +76,10 @@ class CellEntry(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
 
 
 class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
-    """All cells of one stream that changed after `base` (a seq of the same epoch; 0 = the whole map), and the proof of where that leads.
+    """The cells of one stream that changed after `base`, with the signed hash of the resulting map.
 
-    `map_hash` and `size` (bytes) are the whole map's at the head. A delta that is too large for one message travels in `parts`, each with
-    a share of the cells; the receiver puts them together first.
+    `base` is a seq of the same epoch, or 0 for the whole map. `map_hash` and `size` (bytes) describe the whole map at `head`. A
+    delta that is too large for one message is split into `parts`, which the receiver reassembles before merging.
     """
 
     node: Annotated[str, Meta(max_length=255)]
@@ -94,12 +95,12 @@ class HealthDelta(msgspec.Struct, Generic[Value], frozen=True, array_like=True):
 
     @property
     def body(self) -> bytes:
-        """What `signature` is over."""
+        """The bytes that `signature` covers."""
         return head_body(self.node, self.head, self.map_hash, self.size)
 
 
 class Merge(Enum):
-    """What a delta did."""
+    """The result of merging a delta."""
 
     TAKEN = "content moved"
     BEAT = "only the beat moved"
@@ -112,12 +113,12 @@ class Merge(Enum):
 
 
 def is_plain(cell: Cell) -> bool:
-    """Whether the cell holds plain JSON values only, at a sane depth, so that nothing that reads it can fail on it."""
+    """Return whether the cell contains only plain JSON values of bounded depth, so that no reader can fail on it."""
     return isfinite(cell.observed_at) and _plain([cell.detail, cell.measures])
 
 
 def _json_type(depth: int) -> Any:
-    """The type of plain values with at most so many containers in each other. It doubles with each."""
+    """Build the type of JSON values with at most `depth` nested containers. Its size doubles with each level."""
     leaf: Any = str | int | bool | None | _Finite
     if not depth:
         return leaf
@@ -127,14 +128,14 @@ def _json_type(depth: int) -> Any:
 
 _Finite = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
 SHALLOW = _json_type(4)
-"""The `Value` of cells that are plain and of the usual depth."""
+"""The `Value` type of cells with plain JSON values of the usual depth."""
 
 
 _LEAVES = frozenset({str, int, bool, type(None)})
 
 
 def _plain(values: list[Any]) -> bool:
-    """Level by level, without a call for each value."""
+    """Check that the values are plain JSON. The traversal is breadth-first, to avoid a function call per value."""
     keys: list[Any] = []
     depth = DETAIL_DEPTH
     while values:
@@ -151,19 +152,19 @@ def _plain(values: list[Any]) -> bool:
                 return False
         values, depth = inner, depth - 1
     try:
-        "".join(keys)  # the quickest test that all are text
+        "".join(keys)  # the fastest way to check that all keys are strings
     except TypeError:
         return False
     return True
 
 
 def head_body(node: str, head: Head, map_hash: bytes, size: int) -> bytes:
-    """What the node signs: its name, the position and beat, its clock's tag, and the hash and size of the map there."""
+    """Return the bytes that a node signs: its name, the stream's head, and the hash and size of the map at that head."""
     return msgspec.msgpack.encode(("pathmesh-health", node, head.actor, head.epoch, head.seq, head.beat, head.clock_tag, map_hash, size))
 
 
 class Mark(NamedTuple):
-    """What an entry adds to its map: its own hash (32 bytes), and its size in bytes."""
+    """An entry's contribution to its map: its hash (32 bytes) and its size in bytes."""
 
     digest: bytes
     size: int
@@ -173,20 +174,23 @@ _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 
 def mark(entry: CellEntry) -> Mark:
-    """The mark of an entry, over all that it holds. What a later version adds to cells is left out: an older one would not know it."""
+    """Return the hash and size of an entry. Fields that a later version adds are excluded, because older versions do not know them."""
     return Mark(*_mark(entry, canonical_body(entry.cell)))
 
 
-def _mark(entry: CellEntry, both: bytes) -> tuple[bytes, int]:
-    """The text is one array of eight. `both` is an array of its sixth and seventh; such short ones have a head of one byte."""
-    c = entry.cell
-    first = _canonical.encode((entry.seq, c.kind, c.id, c.state, c.reasons))
-    body = b"".join((b"\x98", first[1:], both[1:], _canonical.encode(float(c.observed_at))))
+def _mark(entry: CellEntry, encoded_body: bytes) -> tuple[bytes, int]:
+    """Hash an entry as one msgpack array of eight elements, reusing `encoded_body`, an array of the sixth and seventh.
+
+    Arrays this short have a one-byte header, so they can be spliced by dropping their first byte.
+    """
+    cell = entry.cell
+    first = _canonical.encode((entry.seq, cell.kind, cell.id, cell.state, cell.reasons))
+    body = b"".join((b"\x98", first[1:], encoded_body[1:], _canonical.encode(float(cell.observed_at))))
     return hashlib.sha256(body).digest(), len(body)
 
 
 class Held(msgspec.Struct, frozen=True, gc=False):
-    """An entry as a stream holds it: with its mark, and the cell packed if it is another node's."""
+    """An entry as a stream stores it, with its hash and size. The cell is packed if it belongs to another node."""
 
     seq: int
     cell: CellView
@@ -194,30 +198,33 @@ class Held(msgspec.Struct, frozen=True, gc=False):
     size: int
 
     def entry(self) -> CellEntry:
-        """The entry as it travels and as it is kept on disk."""
+        """Return the entry in the form that is sent and written to disk."""
         return CellEntry(self.seq, self.cell.whole())
 
 
 def hold_own(entry: CellEntry) -> Held:
-    """An entry of this node's own: its cell is asked for again with every report."""
+    """Prepare one of this node's own entries for storage. Its cell stays unpacked because every report reads it."""
     return Held(entry.seq, entry.cell, *mark(entry))
 
 
 def hold_foreign(entry: CellEntry, *, compressed: bool = True) -> Held:
-    """An entry of another node's."""
+    """Prepare another node's entry for storage by packing its cell."""
     body = canonical_body(entry.cell)
     return Held(entry.seq, packed_as(entry.cell, squeezed(body) if compressed else body), *_mark(entry, body))
 
 
 def changed_keys(before: Mapping[tuple[str, str], Held], after: Mapping[tuple[str, str], Held]) -> list[tuple[str, str]]:
-    """The entries that came, went or are other objects. Mostly both have the same keys in the same order: then none is hashed."""
+    """Return the keys whose entries were added, removed or replaced. The usual case, equal key order, needs no dict lookups."""
     if list(before) == list(after):
         return list(compress(after, map(is_not, before.values(), after.values())))
-    return [key for key, held in after.items() if before.get(key) is not held] + [key for key in before if key not in after]
+    return [key for key, stored in after.items() if before.get(key) is not stored] + [key for key in before if key not in after]
 
 
 def map_hash(digests: Iterable[bytes]) -> bytes:
-    """The hash of a map (32 bytes): SHA-256 over its entries' sorted hashes. No sum: a sum can be met by other entries (Wagner 2002)."""
+    """Return the hash of a map (32 bytes): the SHA-256 of its entries' hashes, which must be sorted.
+
+    A sum of the hashes would be unsafe, because other entries with the same sum can be constructed (Wagner 2002).
+    """
     return hashlib.sha256(b"".join(digests)).digest()
 
 
@@ -225,10 +232,13 @@ _Key = tuple[str, str]
 
 
 class HealthStream:
-    """One node's stream as this node holds it.
+    """The local copy of one node's health stream.
 
-    Invariants: no entry's seq is above the head's; `map_hash` and `size` come from the entries' marks; `signature` covers exactly `head`,
-    `map_hash` and `size` (empty only in a stream that is being made).
+    Invariants:
+
+    - No entry's seq is greater than the head's.
+    - `map_hash` and `size` are derived from the entries' hashes and sizes.
+    - `signature` covers exactly `head`, `map_hash` and `size`. It is empty only while the stream is being built.
     """
 
     def __init__(self, node: str, head: Head, age_ms: int = 0, heard_ms: int = 0) -> None:
@@ -239,44 +249,45 @@ class HealthStream:
         self._age_ms = age_ms
         self._heard_ms = heard_ms
         self.fresh = True
-        """False after a restart, until a newer beat of known age than the one on disk arrives."""
+        """False after a restart, until a heartbeat of known age arrives that is newer than the one on disk."""
 
     def hold(self, entries: Mapping[_Key, Held]) -> None:
-        """Make these the content. The mapping is not changed any more."""
+        """Replace the content. The caller must not modify the mapping afterwards."""
         self.entries = entries
         self._digests = sorted([e.digest for e in entries.values()])
         self.map_hash = map_hash(self._digests)
         self.size = sum([e.size for e in entries.values()])
 
     def _marks_with(self, changed: Mapping[_Key, Held]) -> tuple[list[bytes], int]:
-        """The sorted hashes and the size that the map would have with these entries; no other entry is looked at."""
+        """Return the sorted hashes and the size that the map would have with these entries. Other entries are not visited."""
         digests, size = self._digests.copy(), self.size
-        for key, held in changed.items():
+        for key, stored in changed.items():
             if (old := self.entries.get(key)) is not None:
                 del digests[bisect_left(digests, old.digest)]
                 size -= old.size
-            insort(digests, held.digest)
-            size += held.size
+            insort(digests, stored.digest)
+            size += stored.size
         return digests, size
 
     def age_ms(self, now_ms: int) -> int:
-        """How old the newest beat is: what it had lived when it came, plus the time since. Milliseconds."""
+        """Return the age of the newest heartbeat in milliseconds: its age on arrival plus the time since."""
         return self._age_ms + now_ms - self._heard_ms if now_ms > self._heard_ms else self._age_ms
 
     def cells(self) -> Iterable[CellView]:
-        """The cells that exist (absent entries left out)."""
+        """Return the cells that exist, without tombstones."""
         return (e.cell for e in self.entries.values() if e.cell.state != ABSENT)
 
     def delta(self, base: tuple[int, int] | None, now_ms: int) -> HealthDelta:
-        """What a holder of `(epoch, seq)` `base` lacks; None or another epoch = the whole map."""
+        """Return the delta for a receiver at the position `base`, `(epoch, seq)`. For None or another epoch, return the whole map."""
         start = base[1] if base is not None and base[0] == self.head.epoch and base[1] <= self.head.seq else 0
         changed = tuple(e.entry() for e in self.entries.values() if e.seq > start)
         return HealthDelta(self.node, self.head, start, self.age_ms(now_ms), self.map_hash, self.size, self.signature, changed)
 
     def hear_beat(self, head: Head, signature: bytes, age_ms: int, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> Merge:
-        """Take a newer beat of exactly the content held here: BEAT, OLD or FORGED. The signature is only looked at if it would be taken.
+        """Accept a newer heartbeat for exactly the current content. Return BEAT, OLD or FORGED.
 
-        A beat of newer content is not taken: it would make what is shown look fresher than it is. The content comes first.
+        The signature is verified only if the heartbeat would otherwise be accepted. A heartbeat for newer content is ignored until
+        that content arrives, because it would make the current cells look fresher than they are.
         """
         if head.content != self.head.content or head.beat <= self.head.beat or (self.fresh and age_ms >= UNKNOWN_AGE_MS):
             return Merge.OLD
@@ -288,7 +299,7 @@ class HealthStream:
         return Merge.BEAT
 
     def merge(self, delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> Merge:
-        """Take a delta of the same epoch. `verify(body, signature)` judges the signature by the node's registered key."""
+        """Merge a delta of the same epoch. `verify(body, signature)` checks a signature against the node's registered key."""
         if delta.head.epoch != self.head.epoch or delta.head.seq < self.head.seq:
             return Merge.OLD
         if delta.head.seq == self.head.seq and self.signature:
@@ -309,8 +320,8 @@ class HealthStream:
             key = (entry.cell.kind, entry.cell.id)
             old = changed.get(key) or base.entries.get(key)
             if old is None or old.seq < entry.seq:
-                held = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
-                changed[held.cell.kind, held.cell.id] = held  # its key is made of the names that are kept once
+                stored = hold_foreign(entry, compressed=delta.size > SMALL_STREAM_BYTES)
+                changed[stored.cell.kind, stored.cell.id] = stored  # build the key from the interned strings
         digests, size = base._marks_with(changed)
         if size != delta.size or map_hash(digests) != delta.map_hash:
             return Merge.MISMATCH
@@ -323,7 +334,7 @@ class HealthStream:
 
 
 def new_stream(delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes], bool]) -> tuple[HealthStream | None, Merge]:
-    """A stream from the first delta of an epoch; (None, why) if the delta is no whole map or is not what was signed."""
+    """Create a stream from the first delta of an epoch. The stream is None if the delta is partial or fails verification."""
     if delta.base:
         return None, Merge.GAP
     stream = HealthStream(delta.node, Head(delta.head.actor, delta.head.epoch, 0, 0), 0, now_ms)
@@ -332,7 +343,7 @@ def new_stream(delta: HealthDelta, now_ms: int, verify: Callable[[bytes, bytes],
 
 
 class Cut(IntEnum):
-    """What a stream that would be larger than its limit leaves out; each step leaves out more."""
+    """The data that is omitted from a stream to keep it within its size limit. Each level omits more than the previous one."""
 
     NOTHING = 0
     MEASURES = 1
@@ -341,7 +352,7 @@ class Cut(IntEnum):
 
 
 def cut_down(cell: Cell, cut: Cut) -> Cell:
-    """The cell without what the step leaves out. A cell that lost content says so among its reasons."""
+    """Return the cell truncated to the given level. A cell that loses detail gets the reason `truncated`."""
     if cut is Cut.NOTHING:
         return cell
     detail = {} if cut is Cut.DETAIL else {k: v for k, v in cell.detail.items() if cut is Cut.MEASURES or not isinstance(v, list | tuple)}
@@ -350,49 +361,49 @@ def cut_down(cell: Cell, cut: Cut) -> Cell:
 
 
 class OwnStream:
-    """This node's own stream: the only writer of it.
+    """The writer of this node's own health stream.
 
-    A snapshot that equals the last one by content moves nothing. `sign(body)` makes the signature over each position and beat. `cut` says
-    what the present content leaves out to keep within the limit.
+    A report with unchanged content does not advance the stream. `sign(body)` signs each new head. `truncation` is the level that
+    currently keeps the stream within its size limit.
     """
 
     def __init__(self, node: str, actor: bytes, epoch: int, sign: Callable[[bytes], bytes], now_ms: int) -> None:
         self.stream = HealthStream(node, Head(actor, epoch, 0, 0), 0, now_ms)
         self.cut = Cut.NOTHING
         self.clock_tag = b""
-        """What the next beat tells of the node's committed clock."""
+        """The tag of the node's committed clock, to be sent with the next heartbeat."""
         self._sign = sign
         self._reported: dict[_Key, Cell] = {}
-        """The last snapshot, as it was fitted."""
+        """The previous report, after `fit` was applied."""
         self._content: dict[_Key, bytes] = {}
-        """The content hash of each cell that exists."""
+        """The content hash of each existing cell."""
         self._seal(self.stream.head)
 
     def report(self, cells: Iterable[Cell], now_ms: int, fit: Callable[[Cell], Cell] = Cell.whole) -> bool:
-        """Take a whole snapshot; whether the content changed. What is missing from it becomes an absent entry.
+        """Publish a complete set of cells and return whether the content changed. Cells that are missing from it become tombstones.
 
-        `fit(cell)` gives what is told in a cell's place. A cell that repeats the one before is not looked into.
+        `fit(cell)` returns the cell to publish in its place. A cell that repeats the previous report is not examined.
         """
         stream, before, snapshot = self.stream, self._reported, tuple(cells)
-        fresh: Sequence[Cell] | None = renewed(tuple(before.values()), snapshot)
-        kept = before
-        if fresh is None or ABSENT in [cell.state for cell in fresh]:
-            fresh, kept = snapshot, {}
-        told = {(cell.kind, cell.id): cell for cell in fresh if cell.state != ABSENT}
-        news = {key: fit(cell) for key, cell in told.items() if (old := before.get(key)) is None or not is_repeated(cell, old)}
-        reported = {**kept, **told, **news}
+        updated: Sequence[Cell] | None = renewed(tuple(before.values()), snapshot)
+        carried_over = before
+        if updated is None or ABSENT in [cell.state for cell in updated]:
+            updated, carried_over = snapshot, {}
+        present = {(cell.kind, cell.id): cell for cell in updated if cell.state != ABSENT}
+        candidates = {key: fit(cell) for key, cell in present.items() if (old := before.get(key)) is None or not is_repeated(cell, old)}
+        reported = {**carried_over, **present, **candidates}
         seq = stream.head.seq + 1
-        for cut in Cut:
-            changed, content = self._changes(reported, reported if cut or self.cut else news, cut, seq)
+        for level in Cut:
+            changed, content = self._changes(reported, reported if level or self.cut else candidates, level, seq)
             digests, size = stream._marks_with(changed)
             entries = {**stream.entries, **changed} if changed else stream.entries
             if len(entries) > limit("stream_cells"):
-                # All at once: each time that one is forgotten, everybody finds another hash and asks for the whole map.
+                # Drop all tombstones together, because each drop changes the hash and makes every peer request the whole map.
                 entries = {key: entries[key] for key in content}
                 digests, size = HealthStream(stream.node, stream.head)._marks_with(entries)
             if size <= limit("stream_bytes"):
                 break
-        self.cut, self._reported = cut, reported
+        self.cut, self._reported = level, reported
         if not any(key in entries for key in changed):
             return False
         self._content = content
@@ -402,28 +413,28 @@ class OwnStream:
         return True
 
     def beat(self, now_ms: int) -> None:
-        """One heartbeat: the content stands, the node lives."""
+        """Advance the heartbeat counter without changing the content."""
         head = self.stream.head
         self.stream._heard_ms = now_ms
         self._seal(Head(head.actor, head.epoch, head.seq, head.beat + 1, self.clock_tag))
 
     def begin(self, epoch: int, now_ms: int) -> None:
-        """Go on with the same content in a later epoch: somebody has heard this stream further on than it is."""
+        """Continue with the same content in a later epoch. This is needed when a peer has seen this stream at a later position."""
         head = self.stream.head
         self.stream._heard_ms = now_ms
         self.stream.hold({cell.key: hold_own(CellEntry(1, cell.whole())) for cell in self.stream.cells()})
         self._seal(Head(head.actor, epoch, 1, 1, self.clock_tag))
 
     def _changes(
-        self, reported: Mapping[_Key, Cell], news: Mapping[_Key, Cell], cut: Cut, seq: int
+        self, reported: Mapping[_Key, Cell], candidates: Mapping[_Key, Cell], cut: Cut, seq: int
     ) -> tuple[dict[_Key, Held], dict[_Key, bytes]]:
-        """The entries that would change at `seq`, if only `news` may differ, and the content hashes of all cells then."""
-        held, content = self.stream.entries, self._content.copy()
+        """Return the entries that would change at `seq`, and the resulting content hashes. Only cells in `candidates` may differ."""
+        stored, content = self.stream.entries, self._content.copy()
         changed: dict[_Key, Held] = {}
-        for key, whole in news.items():
-            cell = cut_down(whole, cut)
+        for key, untruncated in candidates.items():
+            cell = cut_down(untruncated, cut)
             content[key] = content_hash(cell)
-            if self._content.get(key) != content[key] or (cut and held[key].cell.measures):
+            if self._content.get(key) != content[key] or (cut and stored[key].cell.measures):
                 changed[key] = hold_own(CellEntry(seq, cell))
         if len(content) > len(reported):
             for key in [key for key in content if key not in reported]:

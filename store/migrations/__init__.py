@@ -1,1 +1,1 @@
-"""Alembic's scripts: how the file of an older version becomes one of this version."""
+"""Alembic migrations, which upgrade the database of an older version to the current schema."""

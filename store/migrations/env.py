@@ -1,4 +1,4 @@
-"""Alembic's entry: runs the revisions on the connection that `store.database.upgrade` hands over."""
+"""The Alembic entry point. It runs the migrations on the connection that `store.database.upgrade` provides."""
 
 from alembic import context
 

@@ -1,1 +1,1 @@
-"""The replicated configuration: edits, clocks, siblings, members."""
+"""The replicated configuration: signed edits, vector clocks, multi-value registers, compaction, snapshots and membership."""

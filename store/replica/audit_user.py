@@ -1,7 +1,7 @@
-"""The person who asked for an edit: a field of its signed bytes that decides nothing.
+"""The name of the user who requested an edit, stored in the edit's signed bytes for display only.
 
-It is no field of `Edit`. An edit is read and judged without it, as by the versions that do not know it, so nothing that stands there can
-make one node refuse what another takes. It is read only to be shown.
+The name is deliberately not a field of `Edit`. Edits are decoded and validated without it, exactly as in versions that do not know
+the field. Its content therefore cannot make one node reject an edit that another node accepts.
 """
 
 import msgspec
@@ -22,12 +22,12 @@ _decoder = msgspec.msgpack.Decoder(_PersonAlone)
 
 
 def body_with(edit: Edit, person: str) -> bytes:
-    """The bytes that the author signs; without a person they are those of the edit alone."""
+    """Return the bytes that the author signs. Without a user, they equal the plain encoding of the edit."""
     return encode_body(_WithPerson(**msgspec.structs.asdict(edit), person=person) if person else edit)
 
 
 def person_of(signed: SignedEdit | None) -> str | None:
-    """Whom the edit's author names, fit to be shown; None if nobody, or if what stands there is no text."""
+    """Return the edit's user name, sanitised for display, or None if it is missing or not a string."""
     if signed is None:
         return None
     try:
@@ -37,5 +37,5 @@ def person_of(signed: SignedEdit | None) -> str | None:
 
 
 def plain_name(name: str) -> str:
-    """A name cut to its bound, with `?` for each character that cannot be printed."""
+    """Truncate a name to its limit and replace unprintable characters with `?`."""
     return "".join(c if c.isprintable() else "?" for c in name[: limit("person_chars")])

@@ -1,7 +1,8 @@
-"""The base: what the edits said that a replica has folded for good, so that those which nobody needs any more can go.
+"""The checkpoint: a summary of a replica's applied edits that allows the edit log to be compacted.
 
-A replica is a base and a log. The log keeps every edit above the base's floor, and below it those that still mean something: each
-sibling's value is read from its edit in the log, never from the base, so a value has one copy, with its author's signature.
+A replica consists of a checkpoint and a log. The log keeps every edit above the checkpoint's stable clock, and those below it that
+are still needed. A sibling's value is always read from its edit in the log, never from the checkpoint. Each value therefore has
+exactly one copy, which carries its author's signature.
 """
 
 from typing import Annotated
@@ -21,12 +22,13 @@ _Vector = dict[_Actor, Annotated[int, Meta(ge=1, le=2**53)]]
 
 
 class Base(msgspec.Struct, frozen=True):
-    """The fold of all edits that `clock` covers.
+    """The state after applying all edits that `clock` covers. The field names are part of the stored format.
 
-    `floor`: whatever it covers may be gone from the log; all above it is there. `siblings`: the dots of each key's live values (sorted).
-    `authors`, `endings`, `beyond`: see `store.replica.auth.authorization`. `voids`: the edits in the log, covered by `clock`,
-    that changed nothing.
-    `displaced`: the values that were live at the floor and were replaced above it; they come back if what replaced them falls.
+    - `floor` is the stable clock. Edits that it covers may have been compacted. All edits above it are in the log.
+    - `siblings` has the sorted dots of each key's live values.
+    - `authors`, `endings` and `beyond` are the admissions, removals and unauthorized edits. See `store.replica.auth.authorization`.
+    - `voids` are the edits in the log, covered by `clock`, that had no effect.
+    - `displaced` has the values that were live at the stable clock and were replaced later. They return if the replacing edit is revoked.
     """
 
     clock: _Vector = {}
@@ -40,12 +42,12 @@ class Base(msgspec.Struct, frozen=True):
     displaced: dict[str, tuple[Dot, ...]] | msgspec.UnsetType = msgspec.UNSET
 
     def ground(self, key: str) -> set[Dot]:
-        """The values of a key that were live at the floor."""
+        """Return the dots of the key's values that were live at the stable clock."""
         return {dot for dot in (*self.siblings.get(key, ()), *(self.displaced or {}).get(key, ())) if covers(self.floor, dot)}
 
     @property
     def table(self) -> Authors:
-        """Who may author, by this base."""
+        """A new author table with the content of this checkpoint."""
         return Authors(self.authors, self.endings, self.beyond)
 
 
@@ -59,23 +61,23 @@ _decoder = msgspec.msgpack.Decoder(_Stored)
 
 
 def encode_base(base: Base) -> bytes:
-    """The stored form."""
+    """Serialise a checkpoint for storage."""
     return _encoder.encode(_Stored(_VERSION, base))
 
 
 def decode_base(data: bytes) -> Base:
-    """Read the stored form; ValueError if it is damaged or of a later version."""
+    """Deserialise a checkpoint. Raises ValueError if it is damaged or has a later format version."""
     try:
         stored = _decoder.decode(data)
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
-        raise ValueError(f"not a base: {one_line(fault)}") from None
-    base = stored.base
+    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
+        raise ValueError(f"not a base: {one_line(error)}") from None
+    checkpoint = stored.base
     if stored.version != _VERSION:
         raise ValueError(f"a base of version {stored.version}")
-    if not dominates(base.clock, base.floor):
+    if not dominates(checkpoint.clock, checkpoint.floor):
         raise ValueError("a base whose floor is above its clock")
-    dots = (dot for found in base.siblings.values() for dot in found)
-    named = (*dots, *base.voids, *(dot for found in base.beyond.values() for dot in found))
-    if not all(len(dot.actor) == ACTOR_BYTES and 1 <= dot.counter <= base.clock.get(dot.actor, 0) for dot in named):
+    dots = (dot for group in checkpoint.siblings.values() for dot in group)
+    referenced = (*dots, *checkpoint.voids, *(dot for group in checkpoint.beyond.values() for dot in group))
+    if not all(len(dot.actor) == ACTOR_BYTES and 1 <= dot.counter <= checkpoint.clock.get(dot.actor, 0) for dot in referenced):
         raise ValueError("a base that names an edit which its clock does not cover")
-    return base
+    return checkpoint

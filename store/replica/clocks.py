@@ -1,8 +1,8 @@
-"""Dots and version vectors: who has seen what.
+"""Dots and vector clocks, which track the causal order of edits.
 
-A *dot* names one edit: the actor that made it and its position in that actor's own sequence, counted from 1 without gaps. A *version
-vector* maps actors to the highest position seen; because delivery is causal it has no holes, so a dot is covered exactly if its counter
-is not above the vector's entry (Mattern 1989; Preguiça et al., "Dotted Version Vectors", 2010).
+A *dot* identifies one edit by its actor and that actor's counter, which starts at 1 and has no gaps. A *vector clock* (version
+vector) maps each actor to the highest counter seen. Delivery is causal, so a clock has no holes: it covers a dot exactly if the
+dot's counter does not exceed its entry for that actor (Mattern 1989; Preguiça et al., "Dotted Version Vectors", 2010).
 """
 
 from collections.abc import Mapping
@@ -14,7 +14,7 @@ Vector = Mapping[Actor, int]
 
 
 class Dot(NamedTuple):
-    """One event of one actor. Ordered by actor, then counter; the order has no meaning beyond being total."""
+    """The ID of one edit. Dots sort by actor and then by counter. This order is total, but not causal."""
 
     actor: Actor
     counter: int
@@ -24,7 +24,7 @@ class Dot(NamedTuple):
 
 
 def parse_dot(text: str) -> Dot:
-    """Read what `str(dot)` wrote; ValueError for anything else."""
+    """Parse the output of `str(dot)`. Raises ValueError for any other text."""
     actor, _, counter = text.partition(":")
     if len(actor) != 2 * ACTOR_BYTES or not counter.isascii() or not counter.isdigit() or len(counter) > 16 or int(counter) < 1:
         raise ValueError(f"not an edit's name: {text[:80]!r}")
@@ -35,22 +35,22 @@ def parse_dot(text: str) -> Dot:
 
 
 def covers(vector: Vector, dot: Dot) -> bool:
-    """Whether the dot is part of what the vector has seen."""
+    """Return whether the clock includes the dot."""
     return vector.get(dot.actor, 0) >= dot.counter
 
 
 def dominates(left: Vector, right: Vector) -> bool:
-    """Whether `left` has seen all that `right` has seen (equal vectors dominate each other)."""
-    if left == right:  # as with an edit of a calm cluster
+    """Return whether `left` includes everything that `right` includes. Equal clocks dominate each other."""
+    if left == right:  # the usual case when there are no concurrent edits
         return True
-    for actor, counter in right.items():  # noqa: SIM110 - asked several times for each edit; a generator takes twice as long
+    for actor, counter in right.items():  # noqa: SIM110 - called several times per edit, and a generator takes twice as long
         if left.get(actor, 0) < counter:
             return False
     return True
 
 
 def join(left: Vector, right: Vector) -> dict[Actor, int]:
-    """The least vector that dominates both."""
+    """Return the pointwise maximum: the least clock that dominates both."""
     joined = dict(left)
     for actor, counter in right.items():
         if counter > joined.get(actor, 0):
@@ -59,5 +59,5 @@ def join(left: Vector, right: Vector) -> dict[Actor, int]:
 
 
 def meet(left: Vector, right: Vector) -> dict[Actor, int]:
-    """The greatest vector that both dominate."""
+    """Return the pointwise minimum: the greatest clock that both dominate."""
     return {actor: min(counter, right[actor]) for actor, counter in left.items() if actor in right}

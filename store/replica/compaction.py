@@ -1,4 +1,4 @@
-"""What can go from the log: the plan of one collection."""
+"""Log compaction: planning which edits can be removed, and building the checkpoint that replaces them."""
 
 from collections.abc import Collection as Items
 from collections.abc import Mapping
@@ -15,21 +15,24 @@ from store.replica.replay import live_at
 
 
 class Collection(NamedTuple):
-    """A new base, the edits that go with it, and how many bytes those have."""
+    """A planned compaction: the new checkpoint, the edits to remove, and their total size in bytes."""
 
     base: Base
     gone: tuple[Dot, ...]
     bytes: int
 
 
-def base_of(fold: Fold, authors: Authors, voids: Items[Dot], floor: Vector, ground: Mapping[str, set[Dot]]) -> Base:
-    """The base at the fold's clock. `ground` are the values that were live at the floor, of the keys that were written since."""
-    displaced = {key: dots.difference(s.dot for s in fold.siblings(key)) for key, dots in sorted(ground.items())}
+def base_of(registers: Fold, authors: Authors, voids: Items[Dot], floor: Vector, stable_dots: Mapping[str, set[Dot]]) -> Base:
+    """Build a checkpoint at the registers' current clock.
+
+    `stable_dots` has the values that were live at the stable clock, for each key that has been written since.
+    """
+    displaced = {key: dots.difference(s.dot for s in registers.siblings(key)) for key, dots in sorted(stable_dots.items())}
     return Base(
-        clock=dict(fold.clock),
+        clock=dict(registers.clock),
         floor=dict(floor),
-        lamport=fold.lamport,
-        siblings={key: tuple(s.dot for s in fold.siblings(key)) for key in fold},
+        lamport=registers.lamport,
+        siblings={key: tuple(s.dot for s in registers.siblings(key)) for key in registers},
         authors=dict(authors.known),
         endings=dict(authors.endings),
         beyond=dict(authors.beyond),
@@ -39,43 +42,49 @@ def base_of(fold: Fold, authors: Authors, voids: Items[Dot], floor: Vector, grou
 
 
 def plan(
-    fold: Fold, log: EditLog, authors: Authors, voids: Items[Dot], fallen: Items[Dot], former: Base, stable: Vector
+    registers: Fold, log: EditLog, authors: Authors, voids: Items[Dot], revoked: Items[Dot], previous: Base, stable: Vector
 ) -> Collection | None:
-    """What goes once `stable` is what everybody has; None if that is nothing.
+    """Plan a compaction, given that every member has the edits covered by `stable`. Return None if nothing can be removed.
 
-    An edit that the new floor covers goes if none of its values is live; a deletion that stands alone is not a live value any more. Three
-    kinds stay: the edits of live values; the witnesses of who may author; and of each key that an edit above the floor changes, the
-    last edit before and what was live then: that shows what the edit was made from, in case it has to be written again, or falls.
+    An edit that the new stable clock covers is removed unless it is one of the following:
+
+    - The edit of a live value. A tombstone without other siblings no longer counts as live.
+    - A witness of an admission, a removal or a feature level (`AuthorTable.witnesses`).
+    - For a key that an edit above the stable clock changes: the last earlier edit, and the edits that were live at the stable
+      clock. They show what the later edit was based on, in case it must be rewritten or is revoked.
     """
-    floor = join(former.floor, meet(stable, fold.clock))
-    forgotten = set()
-    stay = authors.witnesses
-    for key in fold:
-        siblings = fold.siblings(key)
-        if len(siblings) == 1 and siblings[0].value is None and covers(floor, siblings[0].dot):
-            forgotten.add(key)
+    stable_clock = join(previous.floor, meet(stable, registers.clock))
+    dropped_keys = set()
+    retained = authors.witnesses
+    for key in registers:
+        siblings = registers.siblings(key)
+        if len(siblings) == 1 and siblings[0].value is None and covers(stable_clock, siblings[0].dot):
+            dropped_keys.add(key)
         else:
-            stay.update(s.dot for s in siblings)
-    below: list[LogEntry] = []
-    fresh: set[str] = set()
+            retained.update(s.dot for s in siblings)
+    stable_entries: list[LogEntry] = []
+    unstable_keys: set[str] = set()
     for entry in log:
-        if covers(floor, entry.dot):
-            below.append(entry)
+        if covers(stable_clock, entry.dot):
+            stable_entries.append(entry)
         else:
-            fresh.update(entry.keys)
-    before: dict[str, LogEntry] = {}
-    for entry in below:
-        for key in fresh.intersection(entry.keys) if entry.dot not in fallen else ():
-            if key not in before or before[key].position < entry.position:
-                before[key] = entry
-    stay.update(entry.dot for entry in before.values())
-    ground = {key: {edit.dot for edit in live} for key, live in live_at(floor, fresh - forgotten, former, log, fallen).items()}
-    stay.update(*ground.values())
-    gone = [entry for entry in below if entry.dot not in stay]
-    if not gone and not forgotten:
+            unstable_keys.update(entry.keys)
+    last_stable: dict[str, LogEntry] = {}
+    for entry in stable_entries:
+        for key in unstable_keys.intersection(entry.keys) if entry.dot not in revoked else ():
+            if key not in last_stable or last_stable[key].position < entry.position:
+                last_stable[key] = entry
+    retained.update(entry.dot for entry in last_stable.values())
+    stable_dots = {
+        key: {edit.dot for edit in live}
+        for key, live in live_at(stable_clock, unstable_keys - dropped_keys, previous, log, revoked).items()
+    }
+    retained.update(*stable_dots.values())
+    removed = [entry for entry in stable_entries if entry.dot not in retained]
+    if not removed and not dropped_keys:
         return None
-    dots = tuple(entry.dot for entry in gone)
-    base = base_of(fold, authors, set(voids).difference(dots), floor, ground)
-    for key in forgotten:
-        del base.siblings[key]
-    return Collection(base, dots, sum(len(entry.raw) for entry in gone))
+    dots = tuple(entry.dot for entry in removed)
+    checkpoint = base_of(registers, authors, set(voids).difference(dots), stable_clock, stable_dots)
+    for key in dropped_keys:
+        del checkpoint.siblings[key]
+    return Collection(checkpoint, dots, sum(len(entry.raw) for entry in removed))

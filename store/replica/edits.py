@@ -1,7 +1,8 @@
-"""Edits: the immutable, signed units of configuration change, and their bytes.
+"""Edits, the immutable and signed units of configuration change, and their encoding.
 
-An edit travels and is stored as the exact bytes its author made: `[body, signature]`, where `body` is itself packed. Nothing ever
-re-encodes it, so fields that this version does not know survive, and the signature stays valid at the tenth hop.
+An edit is sent and stored as the exact bytes that its author produced: `[body, signature]`, where `body` is itself msgpack. It is
+never re-encoded. Fields that this version does not know are therefore preserved, and the signature stays valid across any number of
+hops.
 """
 
 import hashlib
@@ -26,23 +27,25 @@ _Text = Annotated[str, Meta(max_length=limit("edit_bytes"))]
 _Optional = Annotated[bytes, Meta(max_length=ACTOR_BYTES)]
 
 Verify = Callable[[bytes, bytes, bytes], bool]
-"""`verify(public_key, data, signature)`: whether the signature is the key's over the data."""
+"""`verify(public_key, data, signature)` returns whether the signature is valid."""
 
 CHANGE = "change"
 RESOLVE = "resolve"
 LATE = "late"
-"""An edit written again by a node that came back too late to deliver it: it names what it may replace, as `resolve` does."""
+"""The kind of an edit that a node rewrote because it returned too late to deliver the original. Like `resolve`, it lists the
+siblings that it replaces.
+"""
 
 
 class EditError(ValueError):
-    """The bytes are not an edit, or one beyond the limits. The text says what is wrong, never who sent it."""
+    """The bytes are not a valid edit, or exceed a limit. The message describes the problem and never names the sender."""
 
 
 @lru_cache(maxsize=256)
 def session_actor(identity: Actor, nonce: bytes) -> Actor:
-    """The actor under which one life of a process writes: nobody but the owner of `identity` can sign for it, no other life uses it.
+    """Derive the actor for one incarnation of a process from its 16 random `nonce` bytes.
 
-    `nonce` are 16 random bytes of that life.
+    Only the owner of `identity` can sign for this actor, and no other incarnation uses it.
     """
     return hashlib.sha256(b"pathmesh-actor" + identity + nonce).digest()[:ACTOR_BYTES]
 
@@ -50,11 +53,13 @@ def session_actor(identity: Actor, nonce: bytes) -> Actor:
 class Edit(msgspec.Struct, frozen=True, omit_defaults=True):
     """One atomic change of one or more keys.
 
-    `context` is the author's committed clock when it was made: what it depends on, and which siblings it replaces. Of a key that `covers`
-    lists, a `resolve` or `late` edit replaces exactly the siblings that are named there instead. `changes` maps a key to its new options,
-    or to None for a deletion. `wall` is the author's wall clock in seconds: it is shown, and orders nothing.
+    `context` is the author's committed vector clock at the time of writing. It defines the edit's causal dependencies and the
+    siblings that it replaces. For a key listed in `covers`, a `resolve` or `late` edit replaces only the siblings listed there.
 
-    `actor` is a member's own (then `identity` and `nonce` are empty) or `session_actor(identity, nonce)`.
+    `changes` maps each key to its new options, or to None for a deletion. `wall` is the author's wall clock in seconds. It is used
+    for display only, never for ordering.
+
+    `actor` is either the member's registered actor, in which case `identity` and `nonce` are empty, or `session_actor(identity, nonce)`.
     """
 
     actor: _Actor
@@ -72,16 +77,16 @@ class Edit(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def dot(self) -> Dot:
-        return tuple.__new__(Dot, (self.actor, self.counter))  # asked for all the time: without the named tuple's own constructor
+        return tuple.__new__(Dot, (self.actor, self.counter))  # hot path: bypass the named tuple's constructor
 
     @property
     def owner(self) -> Actor:
-        """The member that wrote it, by the actor it was admitted with: whose rights and whose key count."""
+        """The registered actor of the member that wrote the edit. Its role and key are used for validation."""
         return self.identity or self.actor
 
 
 class SignedEdit(msgspec.Struct, frozen=True):
-    """An edit with the bytes it came from. `raw` is what is stored and relayed; `body` is what the signature covers."""
+    """An edit with its original bytes. `raw` is stored and relayed. `body` is the part that the signature covers."""
 
     edit: Edit
     raw: bytes
@@ -96,14 +101,14 @@ _envelope_decoder = msgspec.msgpack.Decoder(tuple[bytes, Annotated[bytes, Meta(m
 
 
 def encode_body(edit: Edit) -> bytes:
-    """The bytes that the author signs."""
+    """Return the bytes that the author signs."""
     return _encoder.encode(edit)
 
 
 def seal(edit: Edit, body: bytes, signature: bytes) -> SignedEdit:
-    """Put the author's signature (64 bytes, Ed25519 over `body`) around an edit.
+    """Combine an edit's body with its signature (64 bytes, Ed25519 over `body`).
 
-    EditError beyond any limit: what other nodes would not take must not be committed here either.
+    Raises EditError if the edit exceeds any limit, because an edit that other nodes would reject must not be committed locally.
     """
     raw = _encoder.encode((body, signature))
     if len(raw) > limit("edit_bytes"):
@@ -112,20 +117,20 @@ def seal(edit: Edit, body: bytes, signature: bytes) -> SignedEdit:
 
 
 def decode_edit(raw: bytes) -> SignedEdit:
-    """Read an edit's bytes; EditError for anything that is not exactly one, within the limits. The signature is not checked here."""
+    """Decode an edit without verifying its signature. Raises EditError unless the bytes are exactly one edit within the limits."""
     if len(raw) > limit("edit_bytes"):
         raise EditError(f"an edit of {len(raw):,} bytes")
     try:
         body, signature = _envelope_decoder.decode(raw)
         edit = _body_decoder.decode(body)
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
-        raise EditError(f"not an edit: {one_line(fault)}") from None
+    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
+        raise EditError(f"not an edit: {one_line(error)}") from None
     if (edit.identity or edit.nonce) and not _follows(edit):
         raise EditError("an edit whose actor does not follow from its identity and nonce")
     if edit.context.get(edit.actor, 0) != edit.counter - 1:
         raise EditError("an edit whose context does not end at its author's previous edit")
     if edit.lamport > sum(edit.context.values()) + 1:
-        # Each edit adds at most one to the greatest number it has seen. Without this bound one edit could use up all numbers.
+        # Each edit adds at most one to the greatest Lamport timestamp in its past. Without this check, one edit could exhaust the range.
         raise EditError("an edit with a lamport number that its context cannot have led to")
     return SignedEdit(edit, raw, body, signature, edit.dot)
 
@@ -135,5 +140,5 @@ def _follows(edit: Edit) -> bool:
 
 
 def frozen_changes(changes: Mapping[str, Options | None]) -> dict[str, dict[str, str] | None]:
-    """Plain copies of the changes, keys sorted, as an edit holds them."""
+    """Return a copy of the changes as plain dicts with sorted keys, the form that an edit stores."""
     return {key: None if value is None else dict(sorted(value.items())) for key, value in sorted(changes.items())}

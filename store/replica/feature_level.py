@@ -1,10 +1,11 @@
-"""The feature level: what all members of the cluster are known to understand, raised by an operator and by nothing else.
+"""The cluster's feature level: the set of features that all members are known to support. Only an operator raises it.
 
-Edits of a new kind, or with new keys, may be written only once the level that brought them is persisted: a member of an older version
-would keep and relay them, but not apply them. Each node reports the highest level that it speaks. Pure.
+Each node reports the highest level that it supports. Edits of a new kind, or with new keys, may be written only after the level
+that introduced them is persisted. Otherwise a member with an older version would store and relay them without applying them.
 
-Whether an edit may be of its kind is judged by the level in the edit's own past, so that every node of every version judges alike: a kind
-that came with a later level than that one cannot be there. Else one editor could make all nodes believe that they are out of date.
+An edit's kind is validated against the level in the edit's own causal past, so that nodes of all versions reach the same result. A
+kind from a later level than that is impossible. Without this rule, a single editor could make every node believe that it is out of
+date.
 """
 
 from collections.abc import Mapping
@@ -14,30 +15,28 @@ from store.document import Options
 from store.replica.edits import CHANGE, LATE, RESOLVE
 
 FIRST = 1
-"""The level of a cluster in which nobody has raised it."""
+"""The level of a cluster that has never been raised."""
 SETTINGS_REACH_LUNS = 2
-"""From this level on what `defaults` set is in effect on every LUN of the configuration: see `apply.config.defaults_placement`."""
+"""From this level on, `defaults` take effect on every configured LUN. See `apply.config.defaults_placement`."""
 TO_ALL_THAT_KNOW = 2
-"""From this level on options go to all releases of multipath-tools that know them; before, some releases did not get some of them."""
+"""From this level on, options are rendered for every multipath-tools release that supports them. Below it, some are omitted."""
 VALUES_STAY = 2
-"""From this level on a value stays in force beside a removal, until somebody resolves: see `store.replica.registers.in_force`."""
+"""From this level on, a value wins over a concurrent deletion until the conflict is resolved. See `store.replica.registers.pick_winner`."""
 TRUST = 3
-"""From this level on what ended members write falls (`store.replica.auth.revocation`), keys change
-(`store.replica.auth.key_rotation`), and a member's own
-registration has a size limit."""
+"""The level that introduces revocation, key rotation (see `store.replica.auth`) and a size limit for a member's own registration."""
 RECHECK_WWID = 4
-"""From this level on `recheck_wwid yes` is the default on every host that Pathmesh configures: see `apply.config.recheck_wwid`."""
+"""From this level on, `recheck_wwid yes` is the default on every host that Pathmesh configures. See `apply.config.recheck_wwid`."""
 DISK_ACCEPTANCES = 4
-"""From this level on admins can confirm a disk and accept a smaller size: see `apply.health.disk_acceptances`."""
+"""From this level on, admins can confirm a disk and accept a smaller size. See `apply.health.disk_acceptances`."""
 LEVEL = 4
-"""The highest level that this version speaks. What each level brought has a name above."""
+"""The highest level that this version supports. Each feature has its own constant above."""
 LEVEL_KEY = "cluster/level"
 KIND_LEVELS: Mapping[str, int] = {CHANGE: FIRST, RESOLVE: FIRST, LATE: FIRST}
-"""The kinds of edits that this version knows, each with the level that brought it."""
+"""The edit kinds that this version knows, each with the level that introduced it."""
 
 
 class KindIs(Enum):
-    """What an edit's kind is to this version."""
+    """Whether this version supports an edit's kind."""
 
     KNOWN = "it does what its kind says"
     LATER = "a later version's: what it does is not known here"
@@ -45,29 +44,29 @@ class KindIs(Enum):
 
 
 def judge_kind(kind: str, level: int) -> KindIs:
-    """What a kind is to this version, in an edit that was written at this level."""
-    brought = KIND_LEVELS.get(kind)
-    if brought is None:
+    """Classify the kind of an edit that was written at the given level."""
+    introduced = KIND_LEVELS.get(kind)
+    if introduced is None:
         return KindIs.LATER if level > LEVEL else KindIs.IMPOSSIBLE
-    return KindIs.KNOWN if brought <= level else KindIs.IMPOSSIBLE
+    return KindIs.KNOWN if introduced <= level else KindIs.IMPOSSIBLE
 
 
 def level_value(level: int) -> dict[str, str]:
-    """The options of the key."""
+    """Return the options that store a level under `LEVEL_KEY`."""
     return {"level": str(level)}
 
 
 def read_level(value: Options | None) -> int:
-    """The persisted level; the first if there is none, or none that makes sense."""
+    """Return the persisted level, or the first level if it is missing or invalid."""
     text = (value or {}).get("level", "")
     return max(FIRST, int(text)) if text.isascii() and text.isdigit() and len(text) <= 6 else FIRST
 
 
 def rendering(level: int) -> int:
-    """The level that brought the way in which a configuration is rendered at this one."""
-    return max(brought for brought in (FIRST, SETTINGS_REACH_LUNS, RECHECK_WWID) if brought <= max(level, FIRST))
+    """Return the level that introduced the rendering rules which apply at `level`."""
+    return max(introduced for introduced in (FIRST, SETTINGS_REACH_LUNS, RECHECK_WWID) if introduced <= max(level, FIRST))
 
 
-def not_speaking(level: int, spoken: Mapping[str, int | None]) -> tuple[str, ...]:
-    """The members, by name, that are not known to speak a level; `spoken` is what each reports (None = nothing)."""
-    return tuple(sorted(name for name, highest in spoken.items() if highest is None or highest < level))
+def not_speaking(level: int, reported: Mapping[str, int | None]) -> tuple[str, ...]:
+    """Return the sorted names of the members not known to support `level`. `reported` has each member's highest level, or None."""
+    return tuple(sorted(name for name, highest in reported.items() if highest is None or highest < level))

@@ -1,4 +1,4 @@
-"""The kept edits, in the order in which they were committed, found by dot."""
+"""The in-memory edit log, ordered by commit and indexed by dot."""
 
 import heapq
 from bisect import bisect_right
@@ -13,7 +13,7 @@ from store.replica.edits import SignedEdit, decode_edit
 
 
 class LogEntry(NamedTuple):
-    """One kept edit: its place in the order, its bytes, and the keys that it took part in deciding (none if it was void)."""
+    """One edit in the log: its position in commit order, its bytes, and the keys that it wrote (none if it is void)."""
 
     position: int
     dot: Dot
@@ -26,7 +26,7 @@ _counter = attrgetter("dot.counter")
 
 
 class EditLog:
-    """The edits of each actor by counter, perhaps with gaps where some were collected. Log order is a causal order."""
+    """Each actor's edits, sorted by counter. Compaction may leave gaps. Log order is a causal order."""
 
     __slots__ = ("_lanes", "_next", "count", "size")
 
@@ -35,64 +35,64 @@ class EditLog:
         self._next = 0
         self.count = 0
         self.size = 0
-        """The bytes of all edits."""
+        """The total size of all edits in bytes."""
 
     def copy(self) -> "EditLog":
-        """Another log with the same edits."""
+        """Return an independent copy."""
         copy = EditLog()
-        copy._lanes = {actor: list(lane) for actor, lane in self._lanes.items()}
+        copy._lanes = {actor: list(entries) for actor, entries in self._lanes.items()}
         copy._next, copy.count, copy.size = self._next, self.count, self.size
         return copy
 
     def append(self, signed: SignedEdit, *, void: bool) -> None:
-        """Add an edit at the end; ValueError if it does not come after all that is here of its actor."""
+        """Append an edit. Raises ValueError unless its counter is greater than all others of its actor."""
         dot = signed.dot
-        lane = self._lanes.setdefault(dot.actor, [])
-        if lane and lane[-1].dot.counter >= dot.counter:
+        entries = self._lanes.setdefault(dot.actor, [])
+        if entries and entries[-1].dot.counter >= dot.counter:
             raise ValueError(f"edit {dot} does not follow its author's last one")
-        lane.append(LogEntry(self._next, dot, signed.raw, () if void else tuple(map(intern, signed.edit.changes))))
+        entries.append(LogEntry(self._next, dot, signed.raw, () if void else tuple(map(intern, signed.edit.changes))))
         self._next += 1
         self.count += 1
         self.size += len(signed.raw)
 
     def remove(self, dots: Collection[Dot]) -> None:
-        """Take edits out; those that are not here are passed over."""
-        gone = frozenset(dots)
-        for actor in sorted({dot.actor for dot in gone} & self._lanes.keys()):
-            kept = [entry for entry in self._lanes[actor] if entry.dot not in gone]
-            self.count -= len(self._lanes[actor]) - len(kept)
-            self.size -= sum(len(entry.raw) for entry in self._lanes[actor]) - sum(len(entry.raw) for entry in kept)
-            if kept:
-                self._lanes[actor] = kept
+        """Remove edits. Dots that are not in the log are ignored."""
+        removed = frozenset(dots)
+        for actor in sorted({dot.actor for dot in removed} & self._lanes.keys()):
+            remaining = [entry for entry in self._lanes[actor] if entry.dot not in removed]
+            self.count -= len(self._lanes[actor]) - len(remaining)
+            self.size -= sum(len(entry.raw) for entry in self._lanes[actor]) - sum(len(entry.raw) for entry in remaining)
+            if remaining:
+                self._lanes[actor] = remaining
             else:
                 del self._lanes[actor]
 
     def entry(self, dot: Dot) -> LogEntry | None:
-        """One kept edit; None if it is not here."""
-        lane = self._lanes.get(dot.actor)
-        if not lane or lane[-1].dot.counter < dot.counter:
+        """Return the entry for a dot, or None if it is not in the log."""
+        entries = self._lanes.get(dot.actor)
+        if not entries or entries[-1].dot.counter < dot.counter:
             return None
-        place = bisect_right(lane, dot.counter, key=_counter) - 1
-        return lane[place] if place >= 0 and lane[place].dot == dot else None
+        index = bisect_right(entries, dot.counter, key=_counter) - 1
+        return entries[index] if index >= 0 and entries[index].dot == dot else None
 
     def __iter__(self) -> Iterator[LogEntry]:
-        """All edits, actor by actor."""
+        """Iterate over all entries, grouped by actor."""
         return chain.from_iterable(self._lanes.values())
 
     def edits(self) -> Iterator[SignedEdit]:
-        """All edits, read anew, in the order of the log."""
+        """Decode all edits, in log order."""
         return (decode_edit(entry.raw) for entry in sorted(self, key=_position))
 
     def raws(self) -> Iterator[bytes]:
-        """The bytes of all edits, in the order of the log."""
+        """Return the bytes of all edits, in log order."""
         return (entry.raw for entry in sorted(self, key=_position))
 
     def after(self, vector: Vector) -> Iterator[LogEntry]:
-        """The edits that the vector does not cover, in the order of the log. Costs a look at each actor, and what is taken."""
-        lanes = [lane for actor, lane in self._lanes.items() if lane[-1].dot.counter > vector.get(actor, 0)]
-        return heapq.merge(*(_above(lane, vector.get(lane[0].dot.actor, 0)) for lane in lanes))
+        """Return the entries that the clock does not cover, in log order. The cost is one step per actor and per consumed entry."""
+        per_actor = [entries for actor, entries in self._lanes.items() if entries[-1].dot.counter > vector.get(actor, 0)]
+        return heapq.merge(*(_above(entries, vector.get(entries[0].dot.actor, 0)) for entries in per_actor))
 
 
-def _above(lane: list[LogEntry], counter: int) -> Iterator[LogEntry]:
-    for place in range(bisect_right(lane, counter, key=_counter), len(lane)):
-        yield lane[place]
+def _above(entries: list[LogEntry], counter: int) -> Iterator[LogEntry]:
+    for index in range(bisect_right(entries, counter, key=_counter), len(entries)):
+        yield entries[index]

@@ -1,14 +1,16 @@
-"""From edits to one configuration: sibling sets, winners and conflicts.
+"""The configuration as a map of multi-value registers (a CRDT): siblings, winners and conflicts.
 
-Theory of operation. For each key a node holds the set of *siblings*: values that no edit it knows has replaced. Applying an edit to
-a key removes the siblings that the edit has seen (their dots lie in its context) and adds its own. Edits arrive in causal order, so an
-edit always finds what it replaces; edits that have not seen each other leave each other's siblings alone, in whichever order they
-come. That makes the result a function of the *set* of edits. Two or more siblings with different values are a conflict; one of them wins
-everywhere until somebody resolves it (`in_force`). A deletion is a sibling with no value, so deleting against changing is a conflict like
-any other. A deletion that stands alone may be forgotten once every edit that has not seen it is here: whatever comes later has seen it and
-would replace it.
+Each key has a set of *siblings*, the values that no known edit has replaced. Applying an edit to a key removes the siblings whose
+dots are in the edit's context, and adds the edit's own value. Edits are delivered in causal order, so the siblings that an edit
+replaces have always been applied before it. Concurrent edits leave each other's siblings alone, in whichever order they arrive. The
+result therefore depends only on the *set* of edits.
 
-Which sibling wins depends on the cluster's level, and that too is a function of the set: the greatest that any edit of it has written.
+Siblings with different values are a *conflict*. Until it is resolved, all nodes use the same *winner* (see `pick_winner`). The
+choice depends on the feature level. That is also a function of the set of edits: the greatest level that any of them has written.
+
+A deletion is a sibling without a value (a *tombstone*), so a deletion and a concurrent change conflict like any other pair. A
+tombstone without other siblings can be dropped once every edit concurrent with it has arrived, because any later edit would replace
+it anyway.
 """
 
 import hashlib
@@ -27,7 +29,7 @@ from store.replica.feature_level import FIRST, LEVEL_KEY, VALUES_STAY, read_leve
 
 
 class Sibling(NamedTuple):
-    """One live value of a key, or its deletion (`value` None), with what people want to know about its making."""
+    """One live value of a key, or a tombstone if `value` is None, with the metadata of its edit."""
 
     dot: Dot
     lamport: int
@@ -38,7 +40,7 @@ class Sibling(NamedTuple):
 
     @property
     def rank(self) -> tuple[int, bytes]:
-        """What decides the winner: causally later edits always have the greater lamport number."""
+        """The sort key for choosing the winner. A causally later edit always has a greater Lamport timestamp."""
         return (self.lamport, self.dot.actor)
 
 
@@ -46,29 +48,29 @@ Siblings = tuple[Sibling, ...]
 
 
 def sibling(edit: Edit, key: str, signer: str = "") -> Sibling:
-    """What the edit makes of a key that it changes. `signer` is the name of the member that signed it, whatever name it claims."""
+    """Return the sibling that an edit writes for `key`. `signer`, the signing member's name, overrides the name in the edit."""
     return Sibling(edit.dot, edit.lamport, signer or edit.author, edit.wall, edit.reason, edit.changes[key])
 
 
 def value_stays(key: str, level: int) -> bool:
-    """Whether a deletion of the key wins only if no value stands beside it: what a host uses is not taken away while people disagree."""
+    """Return whether a value wins over a concurrent deletion. This keeps hosts from losing configuration during a conflict."""
     return level >= VALUES_STAY and is_config_key(key)
 
 
 def in_force(key: str, siblings: Iterable[Sibling], level: int) -> Sibling | None:
-    """The sibling of a key that every node applies in a cluster at this level: of those that may win the one with the greatest rank.
+    """Return the sibling that every node applies at this feature level: the eligible sibling with the greatest rank.
 
-    None if there are no siblings.
+    Return None if there are no siblings.
     """
-    found = tuple(siblings)
+    eligible = tuple(siblings)
     if value_stays(key, level):
-        found = tuple(s for s in found if s.value is not None) or found
-    return max(found, key=lambda s: s.rank, default=None)
+        eligible = tuple(s for s in eligible if s.value is not None) or eligible
+    return max(eligible, key=lambda s: s.rank, default=None)
 
 
 _HASH_MODULUS = 2**256
 _UNWEIGHED = 16
-"""So many keys may wait to be hashed until somebody asks for the hash."""
+"""How many changed keys may wait to be hashed before the state hash is updated without being requested."""
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
 _dot = attrgetter("dot")
 
@@ -90,22 +92,26 @@ def _key_weight(key: str, siblings: Siblings) -> int:
 
 
 class Winners(NamedTuple):
-    """The values that are in force at one moment and level; nothing in it is ever changed."""
+    """An immutable snapshot of the winning values at one feature level."""
 
     level: int
     document: dict[str, Options]
-    """Both documents."""
+    """The sections of both documents, `config` and `overrides`."""
     order: dict[str, tuple[int, bytes]]
-    """The rank of each value in them."""
+    """The rank of each value in `document`."""
     others: dict[str, Sibling]
-    """The keys that are in no document."""
+    """The winners of the keys that belong to neither document."""
 
 
 class Fold:
-    """The sibling sets of all keys, and the clock of the edits that made them.
+    """The multi-value registers of all keys, and the vector clock of the edits applied to them.
 
-    Invariants: the clock has no holes; every sibling's dot is covered by the clock; siblings of a key are sorted by dot; a key without
-    siblings is not in the map; `level` is the greatest that an edit has written.
+    Invariants:
+
+    - The clock has no holes and covers the dot of every sibling.
+    - The siblings of a key are sorted by dot.
+    - A key without siblings is not in the map.
+    - `level` is the greatest feature level that any edit has written.
     """
 
     __slots__ = ("_hash", "_moved", "_siblings", "_unweighed", "_values", "_weights", "_winners", "clock", "lamport", "level")
@@ -118,20 +124,20 @@ class Fold:
         self.level = level
         self._siblings: dict[str, Siblings] = {}
         self._weights: dict[str, int] = {}
-        """What each key adds to the hash."""
+        """Each key's term in the sum that forms the state hash."""
         self._hash = 0
         self._unweighed: set[str] = set()
-        """The keys whose weight is still that of earlier siblings."""
+        """The keys whose hash term is out of date."""
         self._values: dict[str, Counter[bytes]] = {}
-        """Of the keys with several siblings, how many have each value."""
+        """For each key with several siblings, the number of siblings per value hash."""
         self._winners: Winners | None = None
         self._moved: dict[str, None] = {}
-        """The keys that were written since `_winners` were worked out; never more than there are keys."""
-        for key, found in (siblings or {}).items():
-            self.put(key, found)
+        """The keys written since the winners were cached. It never has more entries than the map has keys."""
+        for key, key_siblings in (siblings or {}).items():
+            self.put(key, key_siblings)
 
     def put(self, key: str, siblings: Siblings) -> None:
-        """Let these be all siblings of the key, sorted by dot."""
+        """Replace all siblings of the key. They must be sorted by dot."""
         self._siblings[key] = siblings
         self._unweighed.add(key)
         self._move(key)
@@ -160,34 +166,34 @@ class Fold:
                 self._winners, self._moved = None, {}
 
     def _write(self, edit: Edit, key: str, new: Sibling) -> None:
-        """Costs what it replaces, not what stands beside it."""
-        found = list(self._siblings.get(key, ()))
-        if not found or (len(found) == 1 and replaces(edit, key, found[0].dot)):
+        """Add a sibling and remove those that the edit replaces. The cost depends on the replaced siblings, not on the others."""
+        siblings = list(self._siblings.get(key, ()))
+        if not siblings or (len(siblings) == 1 and replaces(edit, key, siblings[0].dot)):
             self.put(key, (new,))
             return
-        gone = [found.pop(place) for place in reversed(replaced(edit, key, found))]
-        insort(found, new, key=_dot)
-        if len(found) <= 2:
-            self.put(key, tuple(found))
+        removed = [siblings.pop(index) for index in reversed(replaced(edit, key, siblings))]
+        insort(siblings, new, key=_dot)
+        if len(siblings) <= 2:
+            self.put(key, tuple(siblings))
             return
         self._catch_up()
         self._move(key)
-        self._siblings[key], values = tuple(found), self._values[key]
-        self._weigh(key, self._weights[key] + _weight(key, new) - sum(_weight(key, s) for s in gone))
+        self._siblings[key], values = tuple(siblings), self._values[key]
+        self._weigh(key, self._weights[key] + _weight(key, new) - sum(_weight(key, s) for s in removed))
         values[_value_hash(new)] += 1
-        for value in map(_value_hash, gone):
+        for value in map(_value_hash, removed):
             values[value] -= 1
             if not values[value]:
                 del values[value]
 
     def deliverable(self, edit: Edit) -> bool:
-        """Whether all that the edit depends on has been applied."""
+        """Return whether all causal dependencies of the edit have been applied."""
         return dominates(self.clock, edit.context)
 
     def apply(self, edit: Edit, *, void: bool = False, signer: str = "") -> tuple[str, ...]:
-        """Take one deliverable edit; returns the keys of which siblings or winner changed (none for an edit that was seen before).
+        """Apply one deliverable edit and return the keys whose siblings or winner changed. A duplicate changes nothing.
 
-        A void edit (its author had no right to it, or its kind is none that is known) moves the clock and changes nothing else.
+        A *void* edit, one that is unauthorized or of an unknown kind, only advances the clock.
         """
         dot = edit.dot
         if covers(self.clock, dot):
@@ -203,25 +209,25 @@ class Fold:
         if LEVEL_KEY not in edit.changes:
             return tuple(edit.changes)
         level = read_level(edit.changes.get(LEVEL_KEY))
-        moved = self.moved_by(level)
+        affected = self.moved_by(level)
         self.level = max(self.level, level)
-        return tuple(dict.fromkeys((*edit.changes, *moved)))
+        return tuple(dict.fromkeys((*edit.changes, *affected)))
 
     def moved_by(self, level: int) -> tuple[str, ...]:
-        """The keys in conflict of which another sibling wins once the cluster is at this level, sorted; none if it is there already."""
+        """Return the sorted keys whose winner would change if the cluster were raised to `level`."""
         if level <= self.level:
             return ()
         return tuple(key for key in self.conflicts if in_force(key, self._siblings[key], level) != self.winner(key))
 
     def forget(self, key: str) -> None:
-        """Drop a deletion that stands alone; ValueError for anything else. The state hash stays as it is."""
-        found = self._siblings.get(key, ())
-        if _live(found) or not found:
+        """Drop a tombstone that has no other siblings. The state hash does not change. Raises ValueError for any other key."""
+        siblings = self._siblings.get(key, ())
+        if _live(siblings) or not siblings:
             raise ValueError(f"{key}: not a deletion that stands alone")
         del self._siblings[key]
 
     def copy(self) -> "Fold":
-        """Another fold in the same state."""
+        """Return an independent copy."""
         copy = Fold.__new__(Fold)
         copy.clock, copy.lamport, copy.level = dict(self.clock), self.lamport, self.level
         copy._siblings, copy._weights, copy._unweighed = dict(self._siblings), dict(self._weights), set(self._unweighed)
@@ -231,40 +237,40 @@ class Fold:
 
     @property
     def state_hash(self) -> bytes:
-        """A hash of the live siblings (32 bytes): equal clocks must give equal hashes.
+        """A 32-byte hash of the live siblings. Equal clocks must give equal hashes.
 
-        A sum over `(key, dot, SHA-256 of the value)`, so that it moves at the cost of what changed. A deletion that stands alone counts as
-        nothing, so forgetting it changes no hash.
+        It is a sum of hashes of `(key, dot, SHA-256 of the value)`, so it can be updated incrementally. A tombstone without other
+        siblings contributes zero, so dropping it does not change the hash.
         """
         self._catch_up()
         return self._hash.to_bytes(32, "big")
 
     def __iter__(self) -> Iterator[str]:
-        """Every key that has siblings, deleted ones included."""
+        """Iterate over all keys that have siblings, including deleted keys."""
         return iter(self._siblings)
 
     def siblings(self, key: str) -> Siblings:
-        """The live siblings of the key, sorted by dot; empty if it was never written."""
+        """Return the key's live siblings, sorted by dot. The result is empty if the key was never written."""
         return self._siblings.get(key, ())
 
     def winner(self, key: str) -> Sibling | None:
-        """The sibling that every node applies; None if the key was never written."""
-        found = self._siblings.get(key, ())
-        return found[0] if len(found) == 1 else in_force(key, found, self.level)  # mostly there is one, and it is asked for all the time
+        """Return the sibling that every node applies, or None if the key was never written."""
+        siblings = self._siblings.get(key, ())
+        return siblings[0] if len(siblings) == 1 else in_force(key, siblings, self.level)  # fast path for the usual single sibling
 
     def winners(self) -> Winners:
-        """All values in force. Only the keys that were written since it was last asked are looked at."""
-        last, keys = self._winners, [*self._moved]
-        if last is None or last.level != self.level:
-            last, keys = Winners(self.level, {}, {}, {}), [*self]
+        """Return all winning values. Only the keys written since the previous call are recomputed."""
+        cached, keys = self._winners, [*self._moved]
+        if cached is None or cached.level != self.level:
+            cached, keys = Winners(self.level, {}, {}, {}), [*self]
         sections = {key for key in keys if in_document(key)}
-        document, order = (last.document.copy(), last.order.copy()) if sections else (last.document, last.order)
-        others = last.others.copy()
+        document, order = (cached.document.copy(), cached.order.copy()) if sections else (cached.document, cached.order)
+        others = cached.others.copy()
         for key in keys:
             winner = self.winner(key)
             if winner is None or winner.value is None:
-                for held in (document, order) if key in sections else (others,):
-                    held.pop(key, None)
+                for mapping in (document, order) if key in sections else (others,):
+                    mapping.pop(key, None)
             elif key in sections:
                 document[key], order[key] = winner.value, winner.rank
             else:
@@ -273,9 +279,9 @@ class Fold:
         return self._winners
 
     def value(self, key: str) -> Options | None:
-        """The winner's value; None if there is none or it is a deletion."""
-        found = self.winner(key)
-        return found.value if found else None
+        """Return the winner's value, or None if the key is deleted or was never written."""
+        winner = self.winner(key)
+        return winner.value if winner else None
 
     @property
     def conflicts(self) -> list[str]:
@@ -283,23 +289,24 @@ class Fold:
         return sorted(filter(self.in_conflict, self._values))
 
     def in_conflict(self, key: str) -> bool:
-        """Whether the key has more than one distinct sibling value."""
+        """Return whether the key has more than one distinct sibling value."""
         return len(self._values.get(key, ())) > 1
 
 
 def replaced(edit: Edit, key: str, live: Sequence[Sibling | Edit]) -> list[int]:
-    """The places of those that the edit removes among the live values of a key, which are sorted by dot."""
-    places: Iterable[int] = range(len(live))
+    """Return the indexes of the values in `live`, which is sorted by dot, that the edit replaces."""
+    indexes: Iterable[int] = range(len(live))
     if len(live) > len(edit.context):
         spans = ((Dot(actor, 1), Dot(actor, counter)) for actor, counter in sorted(edit.context.items()))
-        places = (n for first, last in spans for n in range(bisect_left(live, first, key=_dot), bisect_right(live, last, key=_dot)))
-    return [place for place in places if replaces(edit, key, live[place].dot)]
+        indexes = (n for first, last in spans for n in range(bisect_left(live, first, key=_dot), bisect_right(live, last, key=_dot)))
+    return [index for index in indexes if replaces(edit, key, live[index].dot)]
 
 
 def replaces(edit: Edit, key: str, dot: Dot) -> bool:
-    """Whether the edit removes this sibling of a key that it changes: it has seen it and, if it lists siblings of the key, also names it.
+    """Return whether the edit replaces the sibling `dot` of a key that it changes.
 
-    A name of something that it cannot have seen counts for nothing: what it did would depend on which of the two came first.
+    The sibling must be in the edit's causal past. If the edit lists siblings for the key, it must also be in that list. A listed
+    dot outside the causal past is ignored, because the result would otherwise depend on the order of arrival.
     """
     if not covers(edit.context, dot):
         return False

@@ -1,4 +1,4 @@
-"""The live values of keys, worked out anew from the log: at another floor, or when other edits fall than before. Pure."""
+"""Replay of the edit log, to recompute the live values of keys at another stable clock or after the set of revoked edits changes."""
 
 from bisect import insort
 from collections.abc import Collection
@@ -12,25 +12,25 @@ from store.replica.log import EditLog, LogEntry
 from store.replica.registers import replaced
 
 
-def live_at(clock: Vector, keys: Collection[str], base: Base, log: EditLog, fallen: Collection[Dot]) -> dict[str, list[Edit]]:
-    """The edits whose values of these keys are live in the state of a clock, which is not below the base's floor."""
-    grounds = {key: base.ground(key) for key in keys}
+def live_at(clock: Vector, keys: Collection[str], base: Base, log: EditLog, revoked: Collection[Dot]) -> dict[str, list[Edit]]:
+    """Return, for each key, the edits whose values are live at `clock`. The clock must dominate the checkpoint's stable clock."""
+    stable_dots = {key: base.ground(key) for key in keys}
     writers: dict[str, list[LogEntry]] = {key: [] for key in keys}
     for entry in log:
-        if covers(clock, entry.dot) and entry.dot not in fallen:
+        if covers(clock, entry.dot) and entry.dot not in revoked:
             for key in writers.keys() & entry.keys:
-                if entry.dot in grounds[key] or not covers(base.floor, entry.dot):
+                if entry.dot in stable_dots[key] or not covers(base.floor, entry.dot):
                     writers[key].append(entry)
-    read = lru_cache(maxsize=1024)(decode_edit)  # one edit may have written thousands of keys
-    found: dict[str, list[Edit]] = {key: [] for key in keys}
+    decode = lru_cache(maxsize=1024)(decode_edit)  # one edit may have written thousands of keys
+    live: dict[str, list[Edit]] = {key: [] for key in keys}
     for key, entries in writers.items():
         for entry in sorted(entries):
-            write_over(found[key], read(entry.raw).edit, key)
-    return found
+            write_over(live[key], decode(entry.raw).edit, key)
+    return live
 
 
 def write_over(live: list[Edit], edit: Edit, key: str) -> None:
-    """Put the edit among the live ones of a key, which are sorted by dot, in place of those that it replaces."""
-    for place in reversed(replaced(edit, key, live)):
-        del live[place]
+    """Insert the edit into the key's live edits, which are sorted by dot, and remove those that it replaces."""
+    for index in reversed(replaced(edit, key, live)):
+        del live[index]
     insort(live, edit, key=attrgetter("dot"))

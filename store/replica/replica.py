@@ -1,7 +1,8 @@
-"""One node's copy of the replicated configuration: the fold, the edits it came from, and who may author.
+"""One node's replica of the configuration: the registers, the edit log and the author table. This module does no I/O.
 
-Pure. The replica decides whether an edit may be committed (`admit`) and takes it once it is durable (`commit`); in the same way it plans
-what can go (`collect`) and lets go of it once that is durable (`collected`). It never does I/O.
+Changes take two steps, and the caller writes to disk in between. `admit` decides whether an edit may be committed, and `commit`
+applies it once it is durable. Likewise, `plan_compaction` selects edits to remove, and `apply_compaction` removes them once the
+plan is durable.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -25,7 +26,7 @@ from store.replica.replay import live_at
 
 
 class Admission(Enum):
-    """What to do with an edit that arrived."""
+    """The decision on an incoming edit."""
 
     READY = "commit it"
     WAIT = "hold it back: something it depends on is missing"
@@ -36,39 +37,48 @@ class Admission(Enum):
 class Replica:
     """The committed configuration and the log of its edits.
 
-    Invariants: the log holds every edit that the clock covers and the floor does not, each sibling's edit, and the witnesses of who may
-    author; log order is a causal order; folding the log anew on the base gives this very state.
+    Invariants:
 
-    Who an author is (key and role) is judged per edit, from what this very edit has seen: see
-    `store.replica.auth.authorization`. An observer's
-    edits are refused. Another author's edit beyond its rights is *void*: it only moves the clock. After `void_edits` of them in its past
-    the author's next is refused, and with it all that follow, for they build on it. (Edits of no known kind are void too, and not
-    counted: whether it is a later version's kind is not the same question to every version. See `store.replica.feature_level`.) An edit
-    that *fell* with its author (`store.replica.auth.revocation`) counts as little; when an eviction changes which do, their keys
-    are folded anew.
+    - The log contains every committed edit above the stable clock, the edit of every sibling, and the author table's witnesses.
+    - Log order is a causal order.
+    - Replaying the log on the checkpoint reproduces exactly this state.
+
+    An author's key and role are determined per edit, from that edit's causal past (see `store.replica.auth.authorization`). An
+    observer's unauthorized edits are refused. Any other author's unauthorized edit is *void*: it only advances the clock. Once an
+    author has `void_edits` of them in its past, the next one is refused. So are all its later edits, because they depend on that
+    one.
+
+    Edits of an unknown kind are void too. They do not count towards the limit, because versions differ on whether a kind belongs to
+    a later version (see `store.replica.feature_level`).
+
+    A revoked edit has no effect either (see `store.replica.auth.revocation`). When an eviction changes the set of revoked edits,
+    their keys are replayed.
     """
 
     def __init__(self, cluster_id: str, verify: Verify, log: Iterable[SignedEdit] = (), base: Base | None = None) -> None:
-        """`log` in its order, with all that `base` (None: nothing was ever collected) needs. ValueError if they do not fit together."""
+        """Load a replica from `log`, in log order, and `checkpoint`, which is None if the log was never compacted.
+
+        Raises ValueError if the log does not match the checkpoint or lacks edits that it needs.
+        """
         self.cluster_id = cluster_id
         self.verify = verify
         self.base = base
-        """What this replica stands on: with `edits()` it is the whole state."""
+        """The latest checkpoint. Together with `edits()`, it is the complete state."""
         self.floor: Vector = base.floor if base else {}
-        """Whatever it covers may be gone from the log."""
+        """Edits that this clock covers may have been compacted."""
         self.unknown_kinds = 0
-        """How many edits of the log are of a later version's kind, which this one does not know."""
+        """The number of edits in the log whose kind belongs to a later version."""
         self._log = EditLog()
         self._voids: set[Dot] = set()
         self._fallen: dict[Dot, End] = {}
         self._unconfirmed: dict[Dot, tuple[str, ...]] | None = None
         self._authors = (base or Base()).table
         self._names: dict[Actor, set[str]] = {}
-        """Under which names each actor was registered."""
+        """The names under which each actor was registered."""
         self._believed: dict[Actor, Ending] = {}
-        """Actors whose end is proven, by an edit that is not here."""
+        """Actors whose removal is proven by an edit that is not committed here."""
         self._touched: set[Actor] = set()
-        """Actors that were registered since the registry was read."""
+        """Actors whose registration changed since the registry was last refreshed."""
         self.fold = Fold()
         self.registry = Registry({})
         if base is None:
@@ -84,53 +94,53 @@ class Replica:
 
     @property
     def log_bytes(self) -> int:
-        """The size of all kept edits."""
+        """The total size of the edits in the log, in bytes."""
         return self._log.size
 
     @property
     def voided(self) -> int:
-        """How many of the kept edits changed nothing."""
+        """The number of void edits in the log."""
         return len(self._voids)
 
     @property
     def authors(self) -> Mapping[Actor, tuple[Author, ...]]:
-        """What each actor was admitted with."""
+        """The admissions of each actor."""
         return self._authors.known
 
     @property
     def endings(self) -> Mapping[Actor, Ending]:
-        """The actors that take no part any more, how they went, and an edit here that says so."""
+        """The removed actors, each with its final state and the committed edit that removed it."""
         return self._authors.gone
 
     @property
     def fallen(self) -> Mapping[Dot, End]:
-        """The kept edits that fell, each with the ending by which it did."""
+        """The revoked edits in the log, each with the revocation that caused it."""
         return self._fallen
 
     @property
     def unconfirmed(self) -> Mapping[Dot, tuple[str, ...]]:
-        """The fallen edits for whose keys hosts keep what they have: see `store.replica.auth.unconfirmed_revocations`."""
+        """The revoked edits for whose keys hosts keep their current settings. See `store.replica.auth.unconfirmed_revocations`."""
         if self._unconfirmed is None:
             self._unconfirmed = unconfirmed(self._log, self._authors, self._fallen, self.floor)
         return self._unconfirmed
 
     @property
     def unconfirmed_keys(self) -> set[str]:
-        """The keys of all of those."""
+        """The keys of all unconfirmed revoked edits."""
         return {key for keys in self.unconfirmed.values() for key in keys}
 
     def authors_copy(self) -> Authors:
-        """Who may author, for the caller to change."""
+        """Return a copy of the author table that the caller may modify."""
         return self._authors.copy()
 
-    def believe(self, actor: Actor, ending: Ending) -> None:
-        """Show a member as gone whose end is proven, though the edit that says so cannot be committed here. In no base or snapshot."""
-        self._believed[actor] = ending
+    def believe(self, actor: Actor, removal: Ending) -> None:
+        """Show a member as removed, based on a proof whose edit cannot be committed here. Checkpoints and snapshots omit this."""
+        self._believed[actor] = removal
         self._touched.add(actor)
         self._reread(set())
 
     def copy(self) -> "Replica":
-        """Another replica in the same state, independent of this one."""
+        """Return an independent copy."""
         copy = Replica(self.cluster_id, self.verify)
         copy.base, copy.floor, copy.registry, copy.unknown_kinds = self.base, self.floor, self.registry, self.unknown_kinds
         copy.fold, copy._log, copy._authors, copy._voids = self.fold.copy(), self._log.copy(), self._authors.copy(), set(self._voids)
@@ -139,44 +149,47 @@ class Replica:
         return copy
 
     def anew(self, log: Iterable[SignedEdit], base: Base | None) -> "Replica":
-        """A replica worked out from these alone. Who is believed to be gone stays so. ValueError if they do not fit together."""
-        fresh = Replica(self.cluster_id, self.verify, log, base)
-        for actor, ending in self._believed.items():
-            fresh.believe(actor, ending)
-        return fresh
+        """Build a new replica from a log and a checkpoint, keeping only the proven removals. Raises ValueError if they do not match."""
+        replica = Replica(self.cluster_id, self.verify, log, base)
+        for actor, removal in self._believed.items():
+            replica.believe(actor, removal)
+        return replica
 
-    # -- taking edits -------------------------------------------------------------------------------------------------
+    # -- accepting edits ----------------------------------------------------------------------------------------------
 
     def admit(self, signed: SignedEdit, clock: Vector | None = None, signer: bytes | None = None) -> Admission:
-        """Judge an edit against what is committed now, or will be: `clock` is the committed clock plus a batch on its way to the disk.
+        """Decide whether an edit can be committed.
 
-        The batch must hold no admission of the edit's author. `signer` is the key that is known to have made the signature.
+        `clock`, if given, is the committed clock plus a batch that is being written to disk. That batch must not contain an
+        admission of the edit's author. `signer` is the key that the signature has already been verified against, if any.
         """
         edit = signed.edit
-        ahead = self.fold.clock if clock is None else clock
-        if covers(ahead, signed.dot):
+        effective_clock = self.fold.clock if clock is None else clock
+        if covers(effective_clock, signed.dot):
             return Admission.DUPLICATE
-        if not dominates(ahead, edit.context):
+        if not dominates(effective_clock, edit.context):
             return Admission.WAIT
-        first = self._founder(signed)
-        author = self._authors.of(edit) or first
+        founding_author = self._founder(signed)
+        author = self._authors.of(edit) or founding_author
         if author is not None:
-            plain = self._authors.plain(edit)
-            if not plain and not self.fold.deliverable(edit):
-                return Admission.WAIT  # what it is judged by is not counted yet
-            within = (plain or self._authors.may(edit)) if first is None else first.role is Role.ADMIN
-            tolerated = within or (author.role is not Role.OBSERVER and self._authors.excess(edit) < limit("void_edits"))
+            trivially_authorized = self._authors.plain(edit)
+            if not trivially_authorized and not self.fold.deliverable(edit):
+                return Admission.WAIT  # the edits that its validation depends on are not applied yet
+            authorized = (
+                (trivially_authorized or self._authors.may(edit)) if founding_author is None else founding_author.role is Role.ADMIN
+            )
+            tolerated = authorized or (author.role is not Role.OBSERVER and self._authors.excess(edit) < limit("void_edits"))
             if tolerated and (signer == author.signing_key or self.verify(author.signing_key, signed.body, signed.signature)):
-                return Admission.READY if plain or self.proves(signed) else Admission.REFUSED
-        # What it has seen may be on its way to the disk, and its author's admission with it.
+                return Admission.READY if trivially_authorized or self.proves(signed) else Admission.REFUSED
+        # The edit's dependencies, including its author's admission, may still be on their way to disk.
         return Admission.REFUSED if self.fold.deliverable(edit) else Admission.WAIT
 
     def knows(self, owner: Actor) -> bool:
-        """Whether the actor was ever admitted."""
+        """Return whether the actor was ever admitted."""
         return owner in self._authors.known
 
     def signer(self, signed: SignedEdit) -> bytes | None:
-        """The key that made the signature, among those that the edit's owner was admitted with; None if it was none of them."""
+        """Return the key that signed the edit, among those its owner was admitted with, or None if none of them did."""
         tried = set()
         for author in self._authors.known.get(signed.edit.owner, ()):
             if author.signing_key not in tried and self.verify(author.signing_key, signed.body, signed.signature):
@@ -185,9 +198,9 @@ class Replica:
         return None
 
     def commit(self, *batch: SignedEdit) -> set[str]:
-        """Take edits that were admitted as READY and are durable, in order; returns the keys of which siblings or winner changed.
+        """Apply durable edits that were admitted as READY, in order. Return the keys whose siblings or winner changed.
 
-        `CONFIRMED_KEY` is among them if something fell.
+        The result includes `CONFIRMATION_KEY` if any edit was revoked.
         """
         changed: set[str] = set()
         for signed in batch:
@@ -200,82 +213,87 @@ class Replica:
         return changed
 
     def damaged(self) -> set[Dot]:
-        """The kept edits that do not fit their signatures. Costs the check of each."""
+        """Return the edits in the log whose signatures are invalid. This verifies every signature."""
         return {signed.dot for signed in self.edits() if self.signer(signed) is None}
 
     def is_void(self, signed: SignedEdit) -> bool:
-        """Whether the edit moves the clock only: no known kind, keys that its author's role may not touch, or it fell.
+        """Return whether the edit only advances the clock, because it is of an unknown kind, unauthorized or revoked.
 
-        Judged by what its author was admitted as, in the edit's own past, so every node voids the same edits.
+        Authorization uses the author's admission in the edit's causal past, so all nodes void the same edits.
         """
         edit = signed.edit
         return self._authors.kind(edit) is not KindIs.KNOWN or not self._authors.may(edit) or self._authors.fell(edit) is not None
 
     def kind(self, signed: SignedEdit) -> KindIs:
-        """What the kind of an edit whose past is here is to this version."""
+        """Classify the kind of an edit whose causal past is committed here."""
         return self._authors.kind(signed.edit)
 
     def proves(self, signed: SignedEdit) -> bool:
-        """Whether the signatures inside an edit whose past is here are good."""
+        """Verify the signatures embedded in an edit whose causal past is committed here."""
         return self._authors.proves(signed.edit, self.verify)
 
     def level_at(self, clock: Vector) -> int:
-        """The cluster's level in the state of a clock that is part of what is here."""
+        """Return the feature level at a clock that this replica dominates."""
         return self._authors.level_at(clock)
 
     def author(self, signed: SignedEdit) -> Author | None:
-        """Who wrote an edit whose past is here; None if its owner is unknown there."""
+        """Return the author of an edit whose causal past is committed here, or None if that past does not admit its owner."""
         return self._authors.of(signed.edit)
 
     def signed_by(self, edit: Edit) -> str:
-        """The name of the member whose key signed an edit. The name in the edit is only its own word."""
+        """Return the name of the member whose key signed the edit. The edit's own `author` field is an unverified claim."""
         author = self._authors.of(edit)
         return edit.author if author is None else author.name
 
     def _take(self, signed: SignedEdit) -> tuple[str, ...]:
         edit, dot = signed.edit, signed.dot
-        first = self._founder(signed)
-        if first is not None:
-            self._authors.found(first, edit)
+        founding_author = self._founder(signed)
+        if founding_author is not None:
+            self._authors.found(founding_author, edit)
         allowed, kind = self._authors.may(edit), self._authors.kind(edit)
         void = not allowed or kind is not KindIs.KNOWN
         if covers(self.fold.clock, dot):
             raise ValueError(f"edit {dot} is there already")
-        fell, trust = self._authors.fell(edit), self._authors.trust
-        changed = self.fold.apply(edit, void=void or fell is not None, signer=self.signed_by(edit))
+        revoked_by, revocations = self._authors.fell(edit), self._authors.trust
+        changed = self.fold.apply(edit, void=void or revoked_by is not None, signer=self.signed_by(edit))
         self._log.append(signed, void=void)
-        self.unknown_kinds += kind is KindIs.LATER and fell is None
+        self.unknown_kinds += kind is KindIs.LATER and revoked_by is None
         if not allowed:
             self._authors.went_beyond(edit)
         if void:
             self._voids.add(dot)
             return changed
-        ends = len(trust.ends)
+        count_before = len(revocations.ends)
         members = self._authors.learn(edit)
         for member in members:
             self._names.setdefault(member.actor, set()).add(member.name)
             self._touched.add(member.actor)
-        if fell is not None:
-            self._fallen[dot] = fell
+        if revoked_by is not None:
+            self._fallen[dot] = revoked_by
             changed = (CONFIRMED_KEY, *(MEMBER_PREFIX + member.name for member in members))
-        if len(trust.ends) > ends and any(end.evicts or (end.cuts and self._wrote_beside(edit)) for end in trust.ends[ends:]):
+        if len(revocations.ends) > count_before and any(
+            revocation.evicts or (revocation.cuts and self._wrote_beside(edit)) for revocation in revocations.ends[count_before:]
+        ):
             changed = (*changed, *self._judge_anew())
         return changed
 
     def _wrote_beside(self, edit: Edit) -> bool:
-        """Whether the log has another edit of the same owner that this one has not seen."""
+        """Return whether the log contains a concurrent edit of the same owner."""
         return any(entry.dot != edit.dot and decode_edit(entry.raw).edit.owner == edit.owner for entry in self._log.after(edit.context))
 
     def _judge_anew(self) -> set[str]:
-        """An ending came: let fall what it fells, and stand again what fell by an ending that falls now. Returns the keys that moved."""
-        before, self._fallen, self.unknown_kinds = self._fallen, {}, 0
+        """Recompute the revoked edits after a new revocation, and return the keys that changed.
+
+        An edit is reinstated if the revocation that applied to it is now itself revoked.
+        """
+        was_revoked, self._fallen, self.unknown_kinds = self._fallen, {}, 0
         keys: set[str] = set()
         for signed in self.edits():
-            fell = self._authors.fell(signed.edit)
-            self.unknown_kinds += fell is None and self._authors.kind(signed.edit) is KindIs.LATER
-            if fell is not None and signed.dot not in self._voids:
-                self._fallen[signed.dot] = fell
-            if (signed.dot in before) is not (signed.dot in self._fallen):
+            revoked_by = self._authors.fell(signed.edit)
+            self.unknown_kinds += revoked_by is None and self._authors.kind(signed.edit) is KindIs.LATER
+            if revoked_by is not None and signed.dot not in self._voids:
+                self._fallen[signed.dot] = revoked_by
+            if (signed.dot in was_revoked) is not (signed.dot in self._fallen):
                 keys.update(signed.edit.changes)
         for key, live in live_at(self.fold.clock, sorted(keys), self.base or Base(), self._log, self._fallen).items():
             self.fold.put(key, tuple(sibling(edit, key, self.signed_by(edit)) for edit in live))
@@ -288,22 +306,23 @@ class Replica:
     # -- reading the log ----------------------------------------------------------------------------------------------
 
     def behind(self, vector: Vector) -> bool:
-        """Whether who has this clock may lack edits that are gone from the log: it needs a snapshot."""
+        """Return whether a peer with this clock may lack compacted edits, and therefore needs a snapshot."""
         return not dominates(vector, self.floor)
 
     def since(self, vector: Vector, budget: int, *, also: Iterable[Dot] = ()) -> tuple[list[bytes], bool]:
-        """The raw edits that `vector` lacks, in causal order, up to `budget` bytes, and whether more remain.
+        """Return the raw edits that `vector` lacks, in causal order and up to `budget` bytes, and whether more remain.
 
-        Dots in `also` are left out: the asker holds them already. At least one edit is returned if any is missing and fits no budget,
-        so that progress never stops. Nothing for who is `behind`: without those that are gone it could commit none of them.
+        Dots in `exclude` are skipped because the peer already has them. The first missing edit is returned even if it exceeds the
+        budget, so that synchronisation always makes progress. A peer that needs a snapshot gets no edits, because it could not
+        commit them without the compacted ones.
         """
-        held = frozenset(also)
+        excluded = frozenset(also)
         chosen: list[bytes] = []
         used = 0
         if self.behind(vector):
             return chosen, False
         for entry in self._log.after(vector):
-            if entry.dot in held:
+            if entry.dot in excluded:
                 continue
             if chosen and used + len(entry.raw) > budget:
                 return chosen, True
@@ -312,58 +331,60 @@ class Replica:
         return chosen, False
 
     def has(self, dot: Dot) -> bool:
-        """Whether the edit is committed here, kept or not."""
+        """Return whether the edit is committed here, even if it has been compacted."""
         return covers(self.fold.clock, dot)
 
     def raw(self, dot: Dot) -> bytes | None:
-        """The bytes of one kept edit; None if it is not here, or not any more."""
+        """Return the bytes of an edit, or None if it is not in the log."""
         entry = self._log.entry(dot)
         return entry.raw if entry else None
 
     def signed(self, dot: Dot) -> SignedEdit | None:
-        """One kept edit; None if it is not here, or not any more."""
+        """Return a decoded edit, or None if it is not in the log."""
         raw = self.raw(dot)
         return decode_edit(raw) if raw is not None else None
 
     def edits(self) -> Iterator[SignedEdit]:
-        """All kept edits in commit order, read anew from their bytes."""
+        """Decode all edits in the log, in commit order."""
         return self._log.edits()
 
     def raws(self) -> Iterator[bytes]:
-        """The bytes of all kept edits in commit order."""
+        """Return the bytes of all edits in the log, in commit order."""
         return self._log.raws()
 
-    # -- the base -----------------------------------------------------------------------------------------------------
+    # -- checkpoints and compaction -----------------------------------------------------------------------------------
 
     def collect(self, stable: Vector) -> Collection | None:
-        """Plan to let go of what nobody needs any more; None if that is nothing. Changes nothing itself.
+        """Plan a compaction without changing any state. Return None if nothing can be removed.
 
-        `stable` is the pointwise minimum of a clock of each member, every one of which this replica's own clock dominates. (So whatever
-        edit is not here yet has seen all that `stable` covers: else a deletion could be forgotten before something that it conflicts with
-        arrives.) While the log has an edit of an unknown kind nothing goes: what that edit means is not known. Nor while it
-        is open what an eviction fells, or nobody has confirmed it.
+        `stable` is the pointwise minimum of one clock per member, and this replica's clock must dominate each of those clocks.
+        Every edit that has not arrived yet then has all of `stable` in its causal past. Otherwise a tombstone could be dropped
+        before a conflicting edit arrives.
+
+        Nothing is compacted while the log contains an edit of an unknown kind, because its effect is unknown. Compaction also waits
+        until every eviction is stable and its revoked edits are confirmed.
         """
-        evictions = (end.deed.dot for end in self._authors.trust.holding() if end.cuts)
+        evictions = (revocation.deed.dot for revocation in self._authors.trust.holding() if revocation.cuts)
         if self.unknown_kinds or self.unconfirmed or not all(covers(stable, dot) for dot in evictions):
             return None
         return plan(self.fold, self._log, self._authors, self._voids, self._fallen, self.base or Base(), stable)
 
-    def collected(self, collection: Collection) -> None:
-        """Carry out what `collect` planned, once it is durable. Nothing may have been committed in between (ValueError)."""
-        if collection.base.clock != self.fold.clock:
+    def collected(self, compaction: Collection) -> None:
+        """Apply a planned compaction once it is durable. Raises ValueError if an edit was committed after the planning."""
+        if compaction.base.clock != self.fold.clock:
             raise ValueError("this was planned for another state")
-        for key in [key for key in self.fold if key not in collection.base.siblings]:
+        for key in [key for key in self.fold if key not in compaction.base.siblings]:
             self.fold.forget(key)
-        self._log.remove(collection.gone)
-        self._voids.difference_update(collection.gone)
-        self._fallen = {dot: end for dot, end in self._fallen.items() if self._log.entry(dot) is not None}
-        self.base, self.floor = collection.base, collection.base.floor
+        self._log.remove(compaction.gone)
+        self._voids.difference_update(compaction.gone)
+        self._fallen = {dot: revocation for dot, revocation in self._fallen.items() if self._log.entry(dot) is not None}
+        self.base, self.floor = compaction.base, compaction.base.floor
 
     def readmitted(self, deletions: Mapping[str, SignedEdit]) -> "Replica":
-        """A replica in which these deletions, which were collected here, are siblings of their keys again, their edits in the log.
+        """Return a new replica in which the given compacted deletions are siblings again and their edits are back in the log.
 
-        One that a live sibling has replaced stays away. ValueError if one is no deletion of its key that the clock covers, is void, or
-        is not its author's.
+        A deletion that a live sibling has replaced is skipped. Raises ValueError if an edit is not a committed deletion of its key,
+        is void, or has an invalid signature.
         """
         if self.unknown_kinds:
             raise ValueError("the log has an edit of an unknown kind")
@@ -373,81 +394,82 @@ class Replica:
             edit, dot = signed.edit, signed.dot
             if self.signer(signed) is None or self.is_void(signed):
                 raise ValueError(f"edit {dot} is not its author's, or void")
-            present = self.raw(dot)
-            if edit.changes.get(key, edit) is not None or not self.has(dot) or (present is not None and present != signed.raw):
+            stored = self.raw(dot)
+            if edit.changes.get(key, edit) is not None or not self.has(dot) or (stored is not None and stored != signed.raw):
                 raise ValueError(f"edit {dot} is no known deletion of {key}")
             if any(replaces(other.edit, key, dot) for other in map(self.signed, siblings.get(key, ())) if other is not None):
                 continue
             siblings[key] = tuple(sorted({*siblings.get(key, ()), dot}))
-            if present is None and signed not in log:
-                # Before the first that has seen it: what it has seen comes before that one too.
-                place = next((n for n, other in enumerate(log) if covers(other.edit.context, dot)), len(log))
-                log.insert(place, signed)
-        base = msgspec.structs.replace(self.present_base(), siblings=siblings)
-        return self.anew(log, base)
+            if stored is None and signed not in log:
+                # Insert it before its first causal successor. Its own dependencies also precede that edit.
+                index = next((n for n, other in enumerate(log) if covers(other.edit.context, dot)), len(log))
+                log.insert(index, signed)
+        checkpoint = msgspec.structs.replace(self.present_base(), siblings=siblings)
+        return self.anew(log, checkpoint)
 
     def present_base(self) -> Base:
-        """A base at the present clock: with `edits()` it is the whole state. Not to be made while `unknown_kinds`."""
-        base = self.base or Base()
+        """Build a checkpoint at the current clock. With `edits()`, it is the complete state. `unknown_kinds` must be zero."""
+        checkpoint = self.base or Base()
         written = {key for entry in self._log.after(self.floor) for key in entry.keys}
-        return base_of(self.fold, self._authors, self._voids, self.floor, {key: base.ground(key) for key in written})
+        return base_of(self.fold, self._authors, self._voids, self.floor, {key: checkpoint.ground(key) for key in written})
 
     def _stand_on(self, base: Base, log: Iterable[SignedEdit]) -> None:
+        """Initialise from a checkpoint and its log, then apply the edits that the checkpoint does not cover."""
         live = {dot for dots in base.siblings.values() for dot in dots}
-        voids, found, later = set(base.voids), dict[Dot, SignedEdit](), list[SignedEdit]()
-        above = 0
+        voids, live_edits, later = set(base.voids), dict[Dot, SignedEdit](), list[SignedEdit]()
+        unstable_count = 0
         for signed in log:
             dot = signed.dot
             if not covers(base.clock, dot):
                 later.append(signed)
                 continue
             self._log.append(signed, void=dot in voids)
-            above += not covers(base.floor, dot)
+            unstable_count += not covers(base.floor, dot)
             if dot not in voids:
                 self._authors.recall(signed.edit)
             if dot in live:
-                found[dot] = signed
-        if above != sum(counter - base.floor.get(actor, 0) for actor, counter in base.clock.items()):
+                live_edits[dot] = signed
+        if unstable_count != sum(counter - base.floor.get(actor, 0) for actor, counter in base.clock.items()):
             raise ValueError("the log lacks edits that are above the floor")
         if not self._authors.witnessed:
             raise ValueError("the log lacks an edit that let a member in")
         for signed in self.edits() if self._authors.trust.strict else ():
-            if signed.dot not in voids and (fell := self._authors.fell(signed.edit)) is not None:
-                self._fallen[signed.dot] = fell
-        siblings = {key: tuple(self._sibling(found.get(dot), key) for dot in dots) for key, dots in base.siblings.items()}
+            if signed.dot not in voids and (revoked_by := self._authors.fell(signed.edit)) is not None:
+                self._fallen[signed.dot] = revoked_by
+        siblings = {key: tuple(self._sibling(live_edits.get(dot), key) for dot in dots) for key, dots in base.siblings.items()}
         self.fold = Fold(base.clock, siblings, base.lamport, self._authors.level_at(base.clock))
         self._voids = voids
         for signed in later:
             self._take(signed)
 
     def _reread(self, names: set[str]) -> None:
-        """Read these names anew, and those under which actors that were registered just now are registered too."""
-        if self._authors.trust.strict:  # what is written of one member may end others
+        """Refresh the registry for `names`, and for all other names of the actors whose registration just changed."""
+        if self._authors.trust.strict:  # a change to one member may remove others
             self._read_members()
             return
-        also = (name for actor in self._touched for name in self._names.get(actor, ()))
-        gone = {**self._believed, **self._authors.endings}
-        self.registry = self.registry.reread(self.fold, names.union(also), gone, self._authors.since)
+        other_names = (name for actor in self._touched for name in self._names.get(actor, ()))
+        removed = {**self._believed, **self._authors.endings}
+        self.registry = self.registry.reread(self.fold, names.union(other_names), removed, self._authors.since)
         self._touched.clear()
 
     def _read_members(self) -> None:
-        gone = {**{actor: ending for actor, ending in self._believed.items() if not self.has(ending.by)}, **self.endings}
-        registry = read_registry(self.fold, gone, self._authors.since)
-        fallen = (member for member, _ in self._authors.fallen() if member.name not in registry.by_name)
-        self.registry = registry.showing(fallen)
+        removed = {**{actor: removal for actor, removal in self._believed.items() if not self.has(removal.by)}, **self.endings}
+        registry = read_registry(self.fold, removed, self._authors.since)
+        revoked = (member for member, _ in self._authors.fallen() if member.name not in registry.by_name)
+        self.registry = registry.showing(revoked)
         self._touched.clear()
 
     def _names_of_actors(self) -> dict[Actor, set[str]]:
-        """Under which names each actor is registered."""
+        """Return the names under which each actor is registered."""
         names: dict[Actor, set[str]] = {}
         for key in self.fold:
-            for found in self.fold.siblings(key) if key.startswith(MEMBER_PREFIX) else ():
-                for member in registered({key: found.value}):
+            for version in self.fold.siblings(key) if key.startswith(MEMBER_PREFIX) else ():
+                for member in registered({key: version.value}):
                     names.setdefault(member.actor, set()).add(member.name)
         return names
 
     def _sibling(self, signed: SignedEdit | None, key: str) -> Sibling:
-        """The live value of the key that the edit made. ValueError if it made none."""
+        """Return the sibling that the edit wrote for the key. Raises ValueError if the edit is missing or did not write the key."""
         if signed is None or key not in signed.edit.changes:
             raise ValueError(f"the edit of a live value of {key} is not in the log")
         return sibling(signed.edit, key, self.signed_by(signed.edit))

@@ -1,9 +1,13 @@
-"""A whole replica as bytes, for a node that is too far behind for single edits, and what is checked before such bytes are believed.
+"""Encoding and validation of replica snapshots, for nodes that are too far behind to catch up edit by edit.
 
-What can be proven is proven: every edit in the log is its author's, every author was admitted by an admin whose own admission is there
-too, back to the edit that founded the cluster, with the keys that the receiver knows already; no value is live that another edit in the
-log replaced, and none above the floor is left out. What the sender alone can know (the clock, and that of two values the older one was
-replaced by an edit that is gone) is taken from it: it is a member, as the peers are from which single edits come.
+The receiver verifies everything that can be proven:
+
+- Every edit in the log is signed by its author.
+- Every author has a chain of admissions by admins back to the cluster's first edit, with the keys that the receiver already knows.
+- No live value has been replaced by another edit in the log, and no value above the stable clock is omitted.
+
+Two things cannot be proven: the clock, and that an older value was replaced by an edit that has since been compacted. For these,
+the sender is trusted. It is a member, like the peers that send single edits.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,11 +29,11 @@ VERSION = 1
 
 
 class SnapshotError(ValueError):
-    """The bytes are no snapshot of this cluster that can be believed. The text says why."""
+    """The bytes are not a valid snapshot of this cluster. The message gives the reason."""
 
 
 class Snapshot(msgspec.Struct, frozen=True):
-    """A base and its log, checked."""
+    """A validated checkpoint and its log."""
 
     base: Base
     log: tuple[SignedEdit, ...]
@@ -47,20 +51,20 @@ _decoder = msgspec.msgpack.Decoder(_Envelope)
 
 
 def make_snapshot(replica: Replica) -> bytes:
-    """All that another node needs to stand where this one does.
+    """Encode everything that another node needs to reach this replica's state.
 
-    While the log has edits of an unknown kind it is the base that the replica stands on, not the present one: the receiver may be of a
-    later version and know what they mean.
+    While the log contains edits of an unknown kind, the stored checkpoint is sent instead of a current one. The receiver may run a
+    later version that can apply those edits.
     """
-    base = (replica.base or Base()) if replica.unknown_kinds else replica.present_base()
-    return _encoder.encode(_Envelope(VERSION, replica.cluster_id, encode_base(base), list(replica.raws())))
+    checkpoint = (replica.base or Base()) if replica.unknown_kinds else replica.present_base()
+    return _encoder.encode(_Envelope(VERSION, replica.cluster_id, encode_base(checkpoint), list(replica.raws())))
 
 
 def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping[Actor, bytes]) -> Snapshot:
-    """Read and check a snapshot; SnapshotError for whatever is wrong with it.
+    """Decode and validate a snapshot. Raises SnapshotError if it is invalid in any way.
 
-    `trusted`: the signing keys of members that are known otherwise, by actor; none of them may have another key in the snapshot, and if
-    there are any, the snapshot must know one of them.
+    `trusted` has the signing keys of the members that are already known, by actor. The snapshot must not give any of them a
+    different key. Unless `trusted` is empty, the snapshot must contain at least one of them.
     """
     if len(data) > limit("snapshot_bytes"):
         raise SnapshotError(f"a snapshot of {len(data):,} bytes; at most {limit('snapshot_bytes'):,} are taken")
@@ -70,40 +74,40 @@ def read_snapshot(data: bytes, cluster_id: str, verify: Verify, trusted: Mapping
             raise SnapshotError(f"a snapshot of version {envelope.version}")
         if envelope.cluster != cluster_id:
             raise SnapshotError("a snapshot of another cluster")
-        base = decode_base(envelope.base)
+        checkpoint = decode_base(envelope.base)
         log = tuple(map(decode_edit, envelope.log))
-        folded = [signed for signed in log if covers(base.clock, signed.dot)]
-        _check_folded(base, folded, cluster_id, verify)
-        replica = Replica(cluster_id, verify, folded, base)
+        covered = [signed for signed in log if covers(checkpoint.clock, signed.dot)]
+        _check_folded(checkpoint, covered, cluster_id, verify)
+        replica = Replica(cluster_id, verify, covered, checkpoint)
         for signed in log:
-            if not covers(base.clock, signed.dot):
+            if not covers(checkpoint.clock, signed.dot):
                 _require(replica.admit(signed) is Admission.READY, "an edit that nobody would take")
                 replica.commit(signed)
     except SnapshotError:
         raise
-    except (msgspec.MsgspecError, RecursionError, ValueError) as fault:
-        raise SnapshotError(f"not a snapshot: {one_line(fault)}") from None
+    except (msgspec.MsgspecError, RecursionError, ValueError) as error:
+        raise SnapshotError(f"not a snapshot: {one_line(error)}") from None
     for actor, key in trusted.items():
-        known = replica.authors.get(actor)
-        _require(known is None or any(author.signing_key == key for author in known), "a known member has another key")
+        admissions = replica.authors.get(actor)
+        _require(admissions is None or any(author.signing_key == key for author in admissions), "a known member has another key")
     _require(not trusted or bool(trusted.keys() & replica.authors.keys()), "it knows none of the known members")
-    return Snapshot(base, log)
+    return Snapshot(checkpoint, log)
 
 
-def _require(holds: bool, otherwise: str) -> None:
-    if not holds:
-        raise SnapshotError(f"a snapshot that cannot be believed: {otherwise}")
+def _require(condition: bool, problem: str) -> None:
+    if not condition:
+        raise SnapshotError(f"a snapshot that cannot be believed: {problem}")
 
 
 def _check_folded(base: Base, log: Sequence[SignedEdit], cluster_id: str, verify: Verify) -> None:
-    """Whether the base can be what the edits say that it has folded, with others that are gone."""
-    table, voids, present = Authors(), set[Dot](), dict[str, list[Edit]]()
+    """Check that the checkpoint can be the result of the edits in `log` together with edits that have been compacted."""
+    table, voids, replayed = Authors(), set[Dot](), dict[str, list[Edit]]()
     lamport = 0
     for signed in log:
         edit, dot = signed.edit, signed.dot
-        first = None if table.known else founder(edit, cluster_id)
-        if first is not None:
-            table.found(first, edit)
+        founding_author = None if table.known else founder(edit, cluster_id)
+        if founding_author is not None:
+            table.found(founding_author, edit)
         author = table.of(edit)
         _require(author is not None, "an edit whose author nobody let in")
         assert author is not None
@@ -121,21 +125,21 @@ def _check_folded(base: Base, log: Sequence[SignedEdit], cluster_id: str, verify
     for edit in (signed.edit for signed in log if table.fell(signed.edit) is None):
         _require(table.kind(edit) is not KindIs.LATER, "an edit of a kind that this version does not know")
         for key in edit.changes if edit.dot not in voids else ():
-            write_over(present.setdefault(key, []), edit, key)
+            write_over(replayed.setdefault(key, []), edit, key)
     _require(_sets(table.known) == _sets(base.authors), "authors whom its edits do not show")
     _require(table.endings == base.endings, "departures that its edits do not show")
     _require(voids == set(base.voids), "an edit that is void without reason, or is not")
     for actor, dots in base.beyond.items():
-        shown = set(table.beyond.pop(actor, ()))
-        _require(shown <= set(dots) and all(covers(base.floor, dot) for dot in set(dots) - shown), "wrong counts of void edits")
+        logged = set(table.beyond.pop(actor, ()))
+        _require(logged <= set(dots) and all(covers(base.floor, dot) for dot in set(dots) - logged), "wrong counts of void edits")
     _require(not table.beyond, "wrong counts of void edits")
     _require(lamport <= base.lamport <= sum(base.clock.values()), "an impossible lamport number")
     for key, live in base.siblings.items():
-        found = {edit.dot for edit in present.pop(key, ())}
-        _require(bool(live) and list(live) == sorted(set(live)) and found.issuperset(live), f"a value of {key!r} that is not live")
-        _require(all(covers(base.floor, dot) for dot in found.difference(live)), f"it leaves out a value of {key!r}")
-    _require(all(covers(base.floor, edit.dot) for edits in present.values() for edit in edits), "it leaves out a key")
+        replayed_dots = {edit.dot for edit in replayed.pop(key, ())}
+        _require(bool(live) and list(live) == sorted(set(live)) and replayed_dots.issuperset(live), f"a value of {key!r} that is not live")
+        _require(all(covers(base.floor, dot) for dot in replayed_dots.difference(live)), f"it leaves out a value of {key!r}")
+    _require(all(covers(base.floor, edit.dot) for edits in replayed.values() for edit in edits), "it leaves out a key")
 
 
 def _sets(known: Mapping[Actor, Iterable[Author]]) -> dict[Actor, set[Author]]:
-    return {actor: set(found) for actor, found in known.items()}
+    return {actor: set(authors) for actor, authors in known.items()}

@@ -1,10 +1,14 @@
-"""Taking over a snapshot without losing what this node alone knows.
+"""Merging of a peer's snapshot with the edits that only this node has.
 
-A node that was away for so long that the others have collected edits which it lacks takes their snapshot and stands on that. What it has
-written meanwhile is of two kinds. An edit that has seen all that may have been collected is taken as it is. Any other is *late*: between
-what it has seen and what the others have now there are edits that nobody can look at any more, so it is written again by this node, now
-knowing everything, but replacing only what the original replaced. Beside what came in between it stands as a conflict, for people to
-decide. If a section that it changes was deleted meanwhile, and the deletion collected, that deletion has to be written again before it.
+A node needs a snapshot if it was away for so long that the others have compacted edits which it lacks. Each edit that it wrote in
+the meantime is handled in one of two ways:
+
+- If the edit's causal past includes everything that may have been compacted, the edit is committed unchanged.
+- Otherwise the edit is *late*: it is concurrent with edits that no longer exist. This node rewrites it with an up-to-date context,
+  but lets it replace only the values that the original replaced. Concurrent values then show up as a conflict for an admin to
+  resolve.
+
+If a late edit changes a section that was deleted in the meantime, and that deletion was compacted, the deletion must be rewritten first.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -21,11 +25,13 @@ from store.replica.snapshot import Snapshot
 
 
 class LateChange(NamedTuple):
-    """What of an edit has to be written again, as one edit of kind `late` with exactly these `covers`.
+    """The part of a late edit that must be rewritten, as one edit of kind `late` with exactly these `covers`.
 
-    First, if `removed` is not empty, an edit of kind `change` that deletes those keys; both in one transaction with the new base: nobody
-    may ever have the one without the other. `covers` has no entry for keys that nobody else has written. `lamport` is the original's: an
-    edit with this number ranks below what came since.
+    If `removed` is not empty, an edit of kind `change` that deletes those keys must come first. Both edits must be committed in the
+    same transaction as the new checkpoint, because no node may ever have one without the other.
+
+    `covers` has no entry for keys that no other node has written. `lamport` is the original edit's timestamp, so that the rewritten
+    edit ranks below later edits.
     """
 
     changes: Mapping[str, Options | None]
@@ -39,14 +45,14 @@ class LateChange(NamedTuple):
     person: str | None = None
 
     def told_by(self, node: str) -> tuple[str, str]:
-        """Reason and person of the edit that this node makes of it. Another node's user is none of its own, and stands in the reason."""
+        """Return the reason and user for the edit when `node` rewrites it. A user of another node moves into the reason."""
         if self.person and node != self.author:
             return self.reason.replace(f"late: {self.author}", f"late: {who(self.author, self.person)}", 1), ""
         return self.reason, self.person or ""
 
 
 class Absorbed(NamedTuple):
-    """The replica on the snapshot's base, what has to be written again, oldest first, and how many edits had nothing left to say."""
+    """The merged replica, the late changes to rewrite (oldest first), and the number of edits that were dropped."""
 
     replica: Replica
     late: tuple[LateChange, ...]
@@ -54,41 +60,43 @@ class Absorbed(NamedTuple):
 
 
 def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> Absorbed:
-    """Stand on the snapshot, with everything that only `old` has; `old` is not changed.
+    """Merge a snapshot with the edits that only `old` has. `old` is not changed.
 
-    An edit that `old` has and the snapshot has not is in the new replica, in `late`, or counted in `dropped`: because it was void, because
-    later edits of `old` replaced all of it, or because it says what is there anyway. Nothing is taken of `old`'s copies
-    of the `damaged`, and nothing is written again that falls by what the snapshot knows: it would come back under this node's name.
+    Each edit that `old` has and the snapshot lacks ends up in the new replica, in `late`, or in the `dropped` count. An edit is
+    dropped if it is void, if later edits of `old` replaced all of it, or if it would change nothing.
+
+    The local copies of the `damaged` edits are ignored. An edit that the snapshot revokes is never rewritten, because it would
+    return under this node's name.
     """
     new = old.anew(snapshot.log, snapshot.base)
-    waiting: list[SignedEdit] = []
-    shared: list[SignedEdit] = []
+    unmerged: list[SignedEdit] = []
+    common: list[SignedEdit] = []
     for signed in old.edits():
         if signed.dot in damaged:
             continue
         if new.has(signed.dot):
-            twice = new.raw(signed.dot) not in (None, signed.raw)  # one number, two edits
-            (waiting if twice else shared).append(signed)
+            dot_reused = new.raw(signed.dot) not in (None, signed.raw)  # two different edits have the same dot
+            (unmerged if dot_reused else common).append(signed)
         elif not new.behind(signed.edit.context) and new.admit(signed) is Admission.READY:
             new.commit(signed)
         else:
-            waiting.append(signed)
-    count, waiting = len(waiting), _standing(new, waiting)
-    waiting_keys = {key for signed in waiting for key in signed.edit.changes}
-    past: dict[str, list[Edit]] = {key: [] for key in waiting_keys}
-    for signed in shared:
-        for key in waiting_keys.intersection(signed.edit.changes) if not old.is_void(signed) else ():
+            unmerged.append(signed)
+    count, unmerged = len(unmerged), _standing(new, unmerged)
+    unmerged_keys = {key for signed in unmerged for key in signed.edit.changes}
+    past: dict[str, list[Edit]] = {key: [] for key in unmerged_keys}
+    for signed in common:
+        for key in unmerged_keys.intersection(signed.edit.changes) if not old.is_void(signed) else ():
             past[key].append(signed.edit)
-    # A deletion can only be written before all that is written of its key: what any of them had seen there counts for the first.
+    # A deletion must be rewritten before all late changes of its key, so a value that any of them had seen counts for the first one.
     existed = {
         key
-        for signed in waiting
+        for signed in unmerged
         for key, value in signed.edit.changes.items()
         if value is not None and not old.is_void(signed) and _stands(old, key, signed.dot) and _existed(signed.edit, key, past[key])
     }
     late: list[LateChange] = []
     written: set[str] = set()
-    for signed in waiting:
+    for signed in unmerged:
         change = None if old.is_void(signed) else _late(old, new, signed.edit, existed, written)
         if change is not None:
             late.append(change)
@@ -97,7 +105,7 @@ def absorb(old: Replica, snapshot: Snapshot, damaged: Collection[Dot] = ()) -> A
 
 
 def _standing(replica: Replica, edits: list[SignedEdit]) -> list[SignedEdit]:
-    """Those that would not fall if the replica could take them."""
+    """Return the edits that would not be revoked if the replica could commit them."""
     table = replica.authors_copy()
     for signed in edits:
         if table.may(signed.edit):
@@ -106,47 +114,47 @@ def _standing(replica: Replica, edits: list[SignedEdit]) -> list[SignedEdit]:
 
 
 def _late(old: Replica, new: Replica, edit: Edit, existed: Collection[str], written: Collection[str]) -> LateChange | None:
-    """What is left of an edit that cannot be taken as it is; None if nothing.
+    """Return the part of a late edit that must be rewritten, or None if there is none.
 
-    `existed`: the keys that had a value which the others know too; `written`: the keys of late changes before it.
+    `existed` are the keys that had a value which the other nodes also know. `written` are the keys of earlier late changes.
     """
     changes: dict[str, Options | None] = {}
-    named: dict[str, tuple[Dot, ...]] = {}
+    covered: dict[str, tuple[Dot, ...]] = {}
     removed: list[str] = []
     for key, value in edit.changes.items():
-        kept = {s.dot for s in old.fold.siblings(key)}
-        if edit.dot not in kept:
-            continue  # replaced by a later edit, which only this node has too: else the others would have this one
-        present = new.fold.siblings(key)
-        replaced = tuple(s.dot for s in present if covers(edit.context, s.dot) and s.dot not in kept)
-        if len(present) > 1 or any(s.value is not None for s in present):
-            if all(s.value == value for s in present):
+        old_dots = {s.dot for s in old.fold.siblings(key)}
+        if edit.dot not in old_dots:
+            continue  # replaced by a later edit, which is local too, or else the other nodes would have this one
+        current = new.fold.siblings(key)
+        replaced = tuple(s.dot for s in current if covers(edit.context, s.dot) and s.dot not in old_dots)
+        if len(current) > 1 or any(s.value is not None for s in current):
+            if all(s.value == value for s in current):
                 continue
-            named[key] = replaced
+            covered[key] = replaced
         elif value is None:
             continue
-        # Nothing there, or a deletion that another node may have collected: it must make no difference which of the two.
+        # The key is absent, or has a tombstone that another node may have compacted. Both cases must give the same result.
         elif key in written:
-            named[key] = ()
-        elif (present and not replaced) or (not present and key in existed):
+            covered[key] = ()
+        elif (current and not replaced) or (not current and key in existed):
             removed.append(key)
-            named[key] = ()
+            covered[key] = ()
         changes[key] = value
     if not changes:
         return None
     reason = f"late: {old.signed_by(edit)}" + (f": {edit.reason}" if edit.reason else "")
     return LateChange(
-        changes, named, reason, tuple(removed), edit.wall, edit.lamport, edit.dot, old.signed_by(edit), person_of(old.signed(edit.dot))
+        changes, covered, reason, tuple(removed), edit.wall, edit.lamport, edit.dot, old.signed_by(edit), person_of(old.signed(edit.dot))
     )
 
 
 def _stands(replica: Replica, key: str, dot: Dot) -> bool:
-    """Whether what an edit wrote there has not been replaced."""
+    """Return whether the value that the edit `dot` wrote for the key is still live."""
     return any(s.dot == dot for s in replica.fold.siblings(key))
 
 
 def _existed(edit: Edit, key: str, past: Iterable[Edit]) -> bool:
-    """Whether the key had a value that the others know too, as far as the edit had seen."""
+    """Return whether, in the edit's causal past, the key had a value that the other nodes also know."""
     live: list[Edit] = []
     for earlier in past:
         if covers(edit.context, earlier.dot):

@@ -1,1 +1,1 @@
-"""One file a schema revision, oldest first by name."""
+"""One module per schema revision. Their names sort from oldest to newest."""

@@ -1,8 +1,12 @@
-"""How a member goes on with other keys: one edit ends its actor and lets the next one in, under the same name. Pure.
+"""Key rotation: a single edit removes a member's actor and admits its successor under the same name. This module does no I/O.
 
-So an actor has one key and one role for ever, and nothing else has to know of rotation. A member signs its own succession with its old
-key. It can take nothing of others that way: the new actor follows from name and keys, and it proves that it holds the new CURVE key, which
-for that purpose is made from an Ed25519 key (RFC 7748, section 4.1). With the votes of a majority it goes on as an admin.
+An actor therefore has one key and one role permanently, and other code does not need to know about rotation.
+
+A member signs its own rotation with its old key. It cannot take over another member's identity that way. The new actor is derived
+from the name and the keys, and the member must prove that it holds the new CURVE key. To allow that proof, the CURVE key is derived
+from an Ed25519 key (RFC 7748, section 4.1).
+
+With the votes of a majority of members, a rotation can also promote the member to admin.
 """
 
 import hashlib
@@ -18,16 +22,16 @@ from store.replica.edits import Edit, Verify
 _PRIME = 2**255 - 19
 _Z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"
 VOTE_BYTES = ACTOR_BYTES + 64
-"""A vote is the voter's actor and its signature."""
+"""The size of a vote, which consists of the voter's actor and its signature."""
 
 
 def successor_actor(name: str, signing_key: bytes, curve_key: str) -> Actor:
-    """The actor of the member of this name once it has these keys."""
+    """Derive the actor that the named member has after rotating to these keys."""
     return hashlib.sha256(msgspec.msgpack.encode(("pathmesh-successor", name, signing_key, curve_key))).digest()[:ACTOR_BYTES]
 
 
 def curve_key_of(edwards: bytes) -> str:
-    """The public CURVE key (Z85, ZeroMQ RFC 32) that has the same secret as this public Ed25519 key."""
+    """Return the public CURVE key (Z85, ZeroMQ RFC 32) that has the same secret as this public Ed25519 key."""
     y = int.from_bytes(edwards, "little") % 2**255
     raw = ((1 + y) * pow(1 - y, _PRIME - 2, _PRIME) % _PRIME).to_bytes(32, "little")
     words = (int.from_bytes(raw[at : at + 4], "big") for at in range(0, 32, 4))
@@ -35,33 +39,36 @@ def curve_key_of(edwards: bytes) -> str:
 
 
 def possession(former: Actor, actor: Actor) -> bytes:
-    """What is signed to prove that one holds a CURVE key."""
+    """Return the message that is signed to prove possession of a CURVE key."""
     return b"pathmesh-possession" + former + actor
 
 
 def ballot(candidate: Actor, members: Iterable[Actor]) -> bytes:
-    """What is signed to make a member an admin: it is worth nothing once the members are others."""
+    """Return the message that is signed to vote for a new admin. Any change of membership invalidates the vote."""
     return b"pathmesh-vote" + candidate + b"".join(sorted(members))
 
 
 def succession_value(member: Member, former: Actor, proof: bytes, votes: Iterable[bytes] = ()) -> dict[str, str]:
-    """The registration with which `former` goes on as `member`. `proof` is the public Ed25519 key and its signature of `possession`."""
-    cast = b"".join(votes).hex()
-    return member_value(member) | {SUCCEEDS: former.hex(), CURVE_PROOF: proof.hex()} | ({VOTES: cast} if cast else {})
+    """Return the registration that rotates `former` to `member`.
+
+    `proof` is the public Ed25519 key followed by its signature of `possession_message`.
+    """
+    packed = b"".join(votes).hex()
+    return member_value(member) | {SUCCEEDS: former.hex(), CURVE_PROOF: proof.hex()} | ({VOTES: packed} if packed else {})
 
 
 def replacement_value(member: Member, former: Actor) -> dict[str, str]:
-    """The registration with which an admin evicts the keys of `former` and lets the same node in as `member`."""
+    """Return the registration with which an admin evicts the keys of `former` and admits the same node as `member`."""
     return member_value(member) | {SUCCEEDS: former.hex(), EVICTED: "yes"}
 
 
 def predecessor(value: Options) -> Actor:
-    """The actor that a registration ends; empty if none."""
+    """Return the actor that a registration replaces, or empty bytes if there is none."""
     return _bytes(value, SUCCEEDS)
 
 
 def successor(name: str, edit: Edit) -> Member | None:
-    """As whom the edit's owner, a member of this name, says that it goes on; None if the edit is something else."""
+    """Return the successor that the edit claims for its owner, the member `name`. Return None if the edit is not a key rotation."""
     value = edit.changes.get(MEMBER_PREFIX + name)
     if value is None or len(edit.changes) != 1 or predecessor(value) != edit.owner or EVICTED in value:
         return None
@@ -70,25 +77,29 @@ def successor(name: str, edit: Edit) -> Member | None:
 
 
 def possesses(member: Member, edit: Edit, verify: Verify) -> bool:
-    """Whether the successor that the edit names holds its CURVE key."""
+    """Return whether the edit proves that the successor holds its CURVE key."""
     proof = _bytes(edit.changes[MEMBER_PREFIX + member.name] or {}, CURVE_PROOF)
     return curve_key_of(proof[:32]) == member.curve_key and verify(proof[:32], possession(edit.owner, member.actor), proof[32:])
 
 
 def votes_in(value: Options) -> list[bytes]:
-    """The votes that a registration brings."""
-    cast = _bytes(value, VOTES)
-    return [cast[at : at + VOTE_BYTES] for at in range(0, len(cast), VOTE_BYTES)]
+    """Return the votes that a registration contains."""
+    packed = _bytes(value, VOTES)
+    return [packed[offset : offset + VOTE_BYTES] for offset in range(0, len(packed), VOTE_BYTES)]
 
 
 def voters(candidate: Actor, votes: Iterable[bytes], members: Mapping[Actor, Member], verify: Verify) -> set[str]:
-    """The names of the members that are for the candidate, itself among them."""
-    asked, cast = ballot(candidate, members), {vote[:ACTOR_BYTES]: vote[ACTOR_BYTES:] for vote in votes}
-    return {m.name for actor, m in members.items() if actor == candidate or (actor in cast and verify(m.signing_key, asked, cast[actor]))}
+    """Return the names of the members with a valid vote for the candidate, including the candidate itself."""
+    message, signatures = ballot(candidate, members), {vote[:ACTOR_BYTES]: vote[ACTOR_BYTES:] for vote in votes}
+    return {
+        m.name
+        for actor, m in members.items()
+        if actor == candidate or (actor in signatures and verify(m.signing_key, message, signatures[actor]))
+    }
 
 
 def majority(members: Mapping[Actor, Member]) -> int:
-    """How many must be for a new admin. Of fewer than three nobody becomes one: it is more than there are."""
+    """Return the number of votes that a new admin needs. With fewer than three members, that number cannot be reached."""
     count = len({member.name for member in members.values()})
     return count // 2 + 1 if count >= 3 else 3
 

@@ -1,8 +1,9 @@
-"""The registry of members, read from the folded `member/<name>` keys.
+"""The member registry, derived from the `member/<name>` registers.
 
-Registration is durable configuration; whether a member is up is an opinion kept elsewhere. Names are contested differently from options:
-of two nodes that two sponsors let in under one name at the same time, the one with the smaller `(lamport, actor)` keeps it, so that a
-node which is already known never loses its name to a later one.
+Registration is durable configuration. Whether a member is reachable is tracked separately, by the failure detector.
+
+Name conflicts are decided differently from option conflicts. If two sponsors concurrently admit two nodes under one name, the node
+with the smaller `(lamport, actor)` keeps the name. An established node therefore never loses its name to a later one.
 """
 
 import re
@@ -19,31 +20,31 @@ from store.replica.registers import Fold, Sibling
 
 MEMBER_PREFIX = "member/"
 EVICTED, SUCCEEDS, CURVE_PROOF, VOTES = "evicted", "succeeds", "curve-proof", "votes"
-"""Options that say what one edit does to a member; the next edit of its registration does not carry them on."""
+"""Options that describe the effect of one edit on a member. The next edit of the registration does not copy them."""
 ENDPOINT_CHARS = 300
 NAME_CHARS = 64
-"""The longest node name (a host label has 63 characters): a digest names every node."""
+"""The maximum length of a node name, bounded because a digest lists every node. A host name label has up to 63 characters."""
 NODE_NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9-]{0,61}[A-Za-z0-9])?")
 
 
 def is_node_name(text: str) -> bool:
-    """Whether a node may have this name: letters, digits and `-`, at most 63, no `-` at the ends (as host names, RFC 1123)."""
+    """Return whether the text is a valid node name: up to 63 letters, digits and inner hyphens, as in host names (RFC 1123)."""
     return NODE_NAME.fullmatch(text) is not None
 
 
 class Role(StrEnum):
-    """What a member's edits may touch."""
+    """The keys that a member may change."""
 
     OBSERVER = "observer"
-    """Nothing: it reads and reports its health."""
+    """None. The member reads the configuration and reports its health."""
     EDITOR = "editor"
     """The configuration and acknowledgements."""
     ADMIN = "admin"
-    """Everything, members included."""
+    """All keys, including members."""
 
 
 class MemberState(StrEnum):
-    """Where a member stands. What is not joined is final for its actor: who comes back comes as another one."""
+    """The membership state. Leaving and retirement are final for an actor, so a node that rejoins gets a new actor."""
 
     JOINED = "joined"
     LEFT = "left"
@@ -51,7 +52,7 @@ class MemberState(StrEnum):
 
 
 class Ending(NamedTuple):
-    """An edit that says that an actor takes no part any more, and how."""
+    """The final state of a removed actor, and the edit that removed it."""
 
     state: MemberState
     by: Dot
@@ -61,9 +62,10 @@ _FINALITY = {MemberState.JOINED: 0, MemberState.LEFT: 1, MemberState.RETIRED: 2}
 
 
 class Member(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One registered node. `curve_key` is z85 text (40 characters); `signing_key` is 32 raw bytes; `endpoint` is its mesh address.
+    """One registered node. `curve_key` is Z85 text (40 characters), `signing_key` is 32 raw bytes, and `endpoint` is the mesh address.
 
-    `more` are the options that this version does not know, sorted: a later one wrote them, and they stay when this one changes a state.
+    `more` has the options that a later version wrote and this version does not know, sorted. They are preserved when this version
+    changes the member's state.
     """
 
     name: str
@@ -77,12 +79,12 @@ class Member(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def active(self) -> bool:
-        """Whether frames from it are taken."""
+        """Whether the member is joined, so that its messages are accepted."""
         return self.state is MemberState.JOINED
 
 
 def member_value(member: Member) -> dict[str, str]:
-    """The options of the `member/<name>` key, those that this version does not know included."""
+    """Return the options of the `member/<name>` key, including those that this version does not know."""
     return {
         **dict(member.more),
         "actor": member.actor.hex(),
@@ -95,7 +97,7 @@ def member_value(member: Member) -> dict[str, str]:
 
 
 def ended_value(member: Member, *, evicted: bool) -> dict[str, str]:
-    """The registration that retires a member. Nothing that the member wrote there itself can make it too large for an edit."""
+    """Return the registration that retires a member. Oversized fields are cut, so that the member cannot make this edit too large."""
     retired = msgspec.structs.replace(member, state=MemberState.RETIRED, endpoint=member.endpoint[:ENDPOINT_CHARS])
     if value_size(dict(member.more)) > limit("registration_bytes"):
         retired = msgspec.structs.replace(retired, more=())
@@ -103,7 +105,7 @@ def ended_value(member: Member, *, evicted: bool) -> dict[str, str]:
 
 
 def value_size(value: Options) -> int:
-    """The bytes of a registration's options, names included."""
+    """Return the size of a registration's options in bytes, including their names."""
     return sum(len(option.encode()) + len(text.encode()) for option, text in value.items())
 
 
@@ -111,7 +113,7 @@ _KNOWN_OPTIONS = frozenset({"actor", "curve-key", "signing-key", "endpoint", "ro
 
 
 def read_member(name: str, value: Options) -> Member | None:
-    """The member that the options describe; None if they are not a member's (a newer version's, or damage)."""
+    """Parse a registration. Return None if it is invalid, for example because it is damaged or from a newer version."""
     try:
         member = Member(
             name=name,
@@ -131,84 +133,88 @@ def read_member(name: str, value: Options) -> Member | None:
 
 
 def registered(changes: Mapping[str, Options | None]) -> list[Member]:
-    """The members that the changes register, whatever their state."""
-    found = []
+    """Return the members that the changes register, in any state."""
+    members = []
     for key, value in changes.items():
         if value is not None and key.startswith(MEMBER_PREFIX) and (member := read_member(key.removeprefix(MEMBER_PREFIX), value)):
-            found.append(member)
-    return found
+            members.append(member)
+    return members
 
 
 def fold_member(
     name: str,
     siblings: Iterable[Sibling],
     admitted: Mapping[Actor, int] | None = None,
-    gone: Mapping[Actor, Ending] | None = None,
+    removed: Mapping[Actor, Ending] | None = None,
 ) -> Member | None:
-    """Decide who holds a name among the siblings of `member/<name>`.
+    """Decide which member holds a name, given the siblings of `member/<name>`.
 
-    The actor with the smallest `(lamport, actor)` holds it, one that is not `gone` before one that is; among that actor's own siblings
-    the most final state wins, then the greatest rank. A deletion never removes a member. `admitted` gives the lamport number with which
-    each actor was first let in, so that a later change of its registration does not cost it the name; the sibling's own number stands in
-    for an actor that is not there.
+    Actors that are not `removed` take precedence. Among those, the smallest `(lamport, actor)` holds the name. Among that actor's
+    own siblings, the most final state wins, and then the greatest rank. A deletion never removes a member.
+
+    `admitted` has the Lamport timestamp of each actor's first admission, so that updating a registration does not lose the name.
+    For an actor that is not listed there, the sibling's own timestamp is used.
     """
-    read = [(s, m) for s in siblings if s.value is not None and (m := read_member(name, s.value)) is not None]
-    if not read:
+    candidates = [(s, m) for s in siblings if s.value is not None and (m := read_member(name, s.value)) is not None]
+    if not candidates:
         return None
-    since, ended = admitted or {}, gone or {}
-    holder = min(read, key=lambda pair: (pair[1].actor in ended, since.get(pair[1].actor, pair[0].lamport), pair[1].actor))[1].actor
-    own = [pair for pair in read if pair[1].actor == holder]
+    admitted_at, removals = admitted or {}, removed or {}
+    holder = min(candidates, key=lambda pair: (pair[1].actor in removals, admitted_at.get(pair[1].actor, pair[0].lamport), pair[1].actor))[
+        1
+    ].actor
+    own = [pair for pair in candidates if pair[1].actor == holder]
     member = max(own, key=lambda pair: (_FINALITY[pair[1].state], pair[0].rank))[1]
-    return msgspec.structs.replace(member, state=ended[holder].state) if holder in ended else member
+    return msgspec.structs.replace(member, state=removals[holder].state) if holder in removals else member
 
 
 class Registry:
-    """All members by name (sorted), by key and by actor; an immutable picture of one fold.
+    """An immutable view of all members, indexed by name (sorted), by CURVE key and by actor.
 
-    `contested` are the nodes that were let in under a name which another one keeps. They are no members, but they are told so.
+    `contested` lists the nodes that were admitted under a name that another node holds. They are not members, but they are notified
+    of that.
     """
 
     __slots__ = ("_contested", "active", "by_actor", "by_key", "by_name", "contested")
 
     def __init__(self, members: Mapping[str, Member], contested: Mapping[str, tuple[Member, ...]] | None = None) -> None:
-        self._contested = {name: found for name, found in sorted((contested or {}).items()) if found}
+        self._contested = {name: losers for name, losers in sorted((contested or {}).items()) if losers}
         self.by_name = dict(sorted(members.items()))
-        self.contested = tuple(member for found in self._contested.values() for member in found)
+        self.contested = tuple(member for losers in self._contested.values() for member in losers)
         self.by_key = {m.curve_key: m for m in sorted(self.by_name.values(), key=lambda m: m.active)}
         self.by_actor = {m.actor: m for m in self.by_name.values()}
         self.active = [m for m in self.by_name.values() if m.active]
-        """The members that take part, by name."""
+        """The joined members, sorted by name."""
 
     def showing(self, members: Iterable[Member]) -> "Registry":
-        """The registry in which these hold their names."""
-        shown = {member.name: member for member in members}
-        return Registry(self.by_name | shown, self._contested) if shown else self
+        """Return a registry in which the given members hold their names."""
+        overrides = {member.name: member for member in members}
+        return Registry(self.by_name | overrides, self._contested) if overrides else self
 
     def reread(
-        self, fold: Fold, names: Iterable[str], gone: Mapping[Actor, Ending], admitted: Mapping[Actor, int] | None = None
+        self, registers: Fold, names: Iterable[str], removed: Mapping[Actor, Ending], admitted: Mapping[Actor, int] | None = None
     ) -> "Registry":
-        """The registry in which these names are as the fold has them now. See `read_registry`."""
+        """Return a registry with the given names read again from the registers. See `read_registry`."""
         members, contested = dict(self.by_name), dict(self._contested)
         for name in names:
-            siblings = fold.siblings(MEMBER_PREFIX + name)
-            holder = fold_member(name, siblings, admitted, gone)
+            siblings = registers.siblings(MEMBER_PREFIX + name)
+            holder = fold_member(name, siblings, admitted, removed)
             members.pop(name, None)
             contested.pop(name, None)
             if holder is None:
                 continue
             members[name] = holder
-            read = (read_member(name, s.value) for s in siblings if s.value is not None)
-            contested[name] = tuple(m for m in read if m and m.active and m.actor != holder.actor and m.actor not in gone)
+            candidates = (read_member(name, s.value) for s in siblings if s.value is not None)
+            contested[name] = tuple(m for m in candidates if m and m.active and m.actor != holder.actor and m.actor not in removed)
         return Registry(members, contested)
 
 
-def read_registry(fold: Fold, gone: Mapping[Actor, Ending] | None = None, admitted: Mapping[Actor, int] | None = None) -> Registry:
-    """The registry that the fold describes.
+def read_registry(registers: Fold, removed: Mapping[Actor, Ending] | None = None, admitted: Mapping[Actor, int] | None = None) -> Registry:
+    """Build the registry from the registers.
 
-    Actors in `gone` are shown as that, whatever was written of them later. `admitted` is as in `fold_member`.
+    Actors in `removed` are shown in their removal state, regardless of later edits. For `admitted`, see `resolve_member`.
     """
-    names = (key.removeprefix(MEMBER_PREFIX) for key in fold if key.startswith(MEMBER_PREFIX))
-    return Registry({}).reread(fold, names, gone or {}, admitted)
+    names = (key.removeprefix(MEMBER_PREFIX) for key in registers if key.startswith(MEMBER_PREFIX))
+    return Registry({}).reread(registers, names, removed or {}, admitted)
 
 
 def may_author(role: Role, keys: Iterable[str]) -> bool:

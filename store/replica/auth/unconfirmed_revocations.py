@@ -1,4 +1,7 @@
-"""What endings have felled and no admin has looked at yet: until one has, hosts keep what they have for those keys. Pure."""
+"""Revoked edits that no admin has confirmed yet.
+
+Until an admin confirms, each host keeps its current settings for the affected keys.
+"""
 
 from collections.abc import Mapping
 
@@ -12,29 +15,34 @@ from store.replica.log import EditLog
 
 CONFIRMED_KEY = "cluster/fallen"
 CONFIRMED = {"confirmed": "yes"}
-"""An edit that writes this confirms all that fell as far as it has seen. One value for ever, so that two of them are no conflict."""
+"""An edit that writes this value confirms all revocations in its causal past. The value is constant, so confirmations never conflict."""
 
 
-def unconfirmed(log: EditLog, authors: Authors, fallen: Mapping[Dot, End], floor: Vector) -> dict[Dot, tuple[str, ...]]:
-    """The fallen edits that a host may have in effect, each with its keys that no admin has confirmed or written since."""
-    wanted: dict[Dot, list[str]] = {}
-    for dot, end in fallen.items():
+def unconfirmed(log: EditLog, authors: Authors, revoked: Mapping[Dot, End], floor: Vector) -> dict[Dot, tuple[str, ...]]:
+    """Return the revoked edits that a host may have applied, each with the keys that no admin has confirmed or rewritten since."""
+    candidates: dict[Dot, list[str]] = {}
+    for dot, revocation in revoked.items():
         entry = log.entry(dot)
-        collected = covers(floor, dot) and covers(floor, end.deed.dot)  # no floor passes what is not confirmed
-        if entry is not None and end.cuts and not collected and not covers(decode_edit(entry.raw).edit.context, end.deed.dot):
-            wanted[dot] = [key for key in entry.keys if in_document(key)]
-    if not wanted:
+        # The stable clock never passes an unconfirmed revocation.
+        is_stable = covers(floor, dot) and covers(floor, revocation.deed.dot)
+        if entry is not None and revocation.cuts and not is_stable and not covers(decode_edit(entry.raw).edit.context, revocation.deed.dot):
+            candidates[dot] = [key for key in entry.keys if in_document(key)]
+    if not candidates:
         return {}
-    written: dict[str, list[Edit]] = {key: [] for keys in (*wanted.values(), [CONFIRMED_KEY]) for key in keys}
+    admin_edits: dict[str, list[Edit]] = {key: [] for keys in (*candidates.values(), [CONFIRMED_KEY]) for key in keys}
     for entry in log.after(floor):
-        if entry.dot not in fallen and (keys := written.keys() & entry.keys):
+        if entry.dot not in revoked and (keys := admin_edits.keys() & entry.keys):
             edit = decode_edit(entry.raw).edit
             if (author := authors.of(edit)) is not None and author.role is Role.ADMIN:
                 for key in keys:
-                    written[key].append(edit)
+                    admin_edits[key].append(edit)
 
-    def settles(key: str, dot: Dot) -> bool:
-        return any(covers(edit.context, dot) and covers(edit.context, fallen[dot].deed.dot) for edit in written[key])
+    def is_confirmed(key: str, dot: Dot) -> bool:
+        return any(covers(edit.context, dot) and covers(edit.context, revoked[dot].deed.dot) for edit in admin_edits[key])
 
-    left = {dot: tuple(key for key in keys if not settles(key, dot)) for dot, keys in wanted.items() if not settles(CONFIRMED_KEY, dot)}
-    return {dot: keys for dot, keys in left.items() if keys}
+    pending = {
+        dot: tuple(key for key in keys if not is_confirmed(key, dot))
+        for dot, keys in candidates.items()
+        if not is_confirmed(CONFIRMED_KEY, dot)
+    }
+    return {dot: keys for dot, keys in pending.items() if keys}
