@@ -1,9 +1,10 @@
-"""A stand-in for a host with multipathd, for demonstrations and tests: a client of its socket cannot tell the difference.
+"""A simulated host with multipathd, for demonstrations and tests. To a client of its socket, it looks like the real daemon.
 
-It speaks the daemon's wire protocol, answers in the exact layout of multipath-tools 0.9.4, and follows that version's semantics for
-`multipath.conf`, `conf.d`, `wwids` and `bindings`, all under one directory. What the host sees is a TOML file of LUNs and paths:
+It implements the daemon's wire protocol and the exact output layout of multipath-tools 0.9.4. It follows that version's semantics
+for `multipath.conf`, `conf.d`, `wwids` and `bindings`, all under one directory. A TOML file describes the LUNs and paths that the
+host sees:
 
-    release = "0.11.1"              # of multipath-tools, whose habits are played: see `releases`; 0.9.4 without them if left out
+    release = "0.11.1"              # the multipath-tools release whose quirks to simulate (see `releases`); default: 0.9.4, no quirks
 
     [[lun]]
     wwid = "360014050000000100004000800000000"
@@ -12,8 +13,8 @@ It speaks the daemon's wire protocol, answers in the exact layout of multipath-t
     rev = "4.0"
     size_bytes = 67108864           # a positive multiple of 512
     hwhandler = "1 alua"            # "0" if left out
-    open = true                     # something holds the map open, so it cannot be removed; false if left out
-    removed = false                 # once true: somebody removed the map behind the daemon's back, and it is not made anew by itself
+    open = true                     # the map is in use, so it cannot be removed; false if left out
+    removed = false                 # when set to true, the map is removed without the daemon's knowledge and is not recreated
 
     [[lun.path]]
     dev = "sda"                     # dev_t and lun_hex are derived if left out
@@ -24,14 +25,19 @@ It speaks the daemon's wire protocol, answers in the exact layout of multipath-t
     prio = 50                       # if left out: 1, and for ALUA 50 when ready and 1 when ghost
     marginal = false
 
-The file is looked at again at each command and read when it changed (its time, size or identity), so rewriting it plays path faults,
-removals, rescans and size changes; a file that cannot be read then changes nothing but the log. Paths that come and go are hot-plug
-events: they need no `reconfigure`. Faults made by command are sticky, whatever the file says: `fail path` until `reinstate path`,
-`del path` until `add path`, both through `reconfigure`. Two LUNs with one WWID are merged without a word, as the real daemon does.
+The file is checked at each command and is read again if its time, size or inode changed. Rewrite it to simulate path failures,
+removals, rescans and size changes. An unreadable file is logged and otherwise ignored. Added and removed paths are hot-plug events
+and need no `reconfigure`.
 
-Root and the user that it runs as may send every command, anybody else those that list.
+Failures caused by a command take precedence over the file and survive `reconfigure`. `fail path` lasts until `reinstate path`, and
+`del path` lasts until `add path`. Two LUNs with the same WWID are merged silently, as in the real daemon.
 
-Left out on purpose: the built-in device table (`devices` holds what the files say), NVMe, udev properties, files elsewhere than under the
-directory (`wwids_file` and `bindings_file` are shown and not followed), and the reload loop into which the real daemon falls on an alias
-with characters that device-mapper mangles.
+Root and the user that runs the simulator may send any command. Other users may only send listing commands.
+
+The following are deliberately not simulated:
+
+- The built-in device table. `devices` contains only the entries from the files.
+- NVMe and udev properties.
+- Files outside the directory. `wwids_file` and `bindings_file` are shown but not followed.
+- The reload loop that the real daemon enters for an alias with characters that device-mapper mangles.
 """

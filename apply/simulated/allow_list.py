@@ -1,4 +1,4 @@
-"""The simulated daemon's own access to the `wwids` file: which LUNs may become maps, and the lines it writes back."""
+"""The simulated daemon's access to the `wwids` file, which lists the LUNs that may become maps."""
 
 import fcntl
 import os
@@ -15,17 +15,17 @@ HEADER = (
 
 
 def parse(content: bytes) -> frozenset[str]:
-    """The WWIDs of all lines that start with a slash in column 0, up to the second slash; every other line is inert."""
-    found = set()
+    """Return the WWID between the first two slashes of each line that starts with a slash. All other lines are ignored."""
+    wwids = set()
     for line in content.split(b"\n"):
         parts = line.split(b"/", 2)
         if len(parts) == 3 and not parts[0]:
-            found.add(parts[1].decode("utf-8", "surrogateescape"))
-    return frozenset(found)
+            wwids.add(parts[1].decode("utf-8", "surrogateescape"))
+    return frozenset(wwids)
 
 
 def read(file: Path) -> frozenset[str]:
-    """The allowed WWIDs; a file that is absent or unreadable allows nothing."""
+    """Return the allowed WWIDs. A missing or unreadable file allows none."""
     try:
         return parse(file.read_bytes())
     except OSError:
@@ -33,10 +33,10 @@ def read(file: Path) -> frozenset[str]:
 
 
 def append(file: Path, wwids: Iterable[str]) -> bool:
-    """Make sure that each WWID has a line, under the file's fcntl write lock; the header goes into a new or empty file.
+    """Add a line for each missing WWID while holding the file's fcntl write lock. A new or empty file also gets the header.
 
-    False if another process holds the lock or the file cannot be written: nothing was changed and the caller tries again later. The real
-    daemon waits here for up to 30 seconds; an event loop cannot.
+    Return False if another process holds the lock or the file cannot be written. Nothing was changed then, and the caller retries
+    later. The real daemon waits up to 30 seconds for the lock, which would block an event loop.
     """
     try:
         with os.fdopen(os.open(file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600), "r+b") as stream:

@@ -1,4 +1,4 @@
-"""The `bindings` file: the user friendly names (mpatha, mpathb, …) that were given to WWIDs."""
+"""The `bindings` file, which records the user-friendly names (mpatha, mpathb, …) assigned to WWIDs."""
 
 from pathlib import Path
 
@@ -14,13 +14,13 @@ HEADER = (
 
 
 def create(file: Path) -> None:
-    """Write the file with its header if there is none; the daemon does so even when it gives no such names."""
+    """Create the file with its header if it does not exist. The real daemon does so even if it assigns no such names."""
     if not file.exists():
         file.write_text(HEADER)
 
 
 def friendly_name(file: Path, wwid: str, prefix: str) -> str:
-    """The name bound to the WWID; if there is none, the first free name is bound and written."""
+    """Return the name bound to the WWID. If there is none, bind the first free name and write it to the file."""
     names: dict[str, str] = {}
     text = file.read_text(errors="surrogateescape") if file.exists() else HEADER
     for line in text.splitlines():
@@ -37,7 +37,7 @@ def friendly_name(file: Path, wwid: str, prefix: str) -> str:
 
 
 def letters(number: int) -> str:
-    """1 is a, 26 is z, 27 is aa."""
+    """Convert a number to a name suffix: 1 is a, 26 is z, and 27 is aa."""
     text = ""
     while number:
         number, digit = divmod(number - 1, 26)

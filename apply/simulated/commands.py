@@ -1,4 +1,4 @@
-"""The daemon's command language: what a request asks for, who may ask it, and the reply."""
+"""The simulated daemon's command language: parsing, permission checks and command handlers."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -74,14 +74,14 @@ REFERENCE = """\
  unsetmarginal path $path
  unsetmarginal map|multipath $map
 """
-"""What the daemon prints when it does not understand; the words, synonyms and parameters below are read from it."""
+"""The help text that the daemon prints for an invalid command. The parser derives its words, synonyms and parameters from it."""
 
 NOT_SIMULATED = frozenset({"list blacklist", "list devices", "list wildcards"})
-"""Listings of the real daemon that answer here as an unknown command does."""
+"""Listings of the real daemon that the simulator treats as unknown commands."""
 
 
 class Fault(Enum):
-    """Why a request was not understood, as the daemon words it."""
+    """The reason why a command could not be parsed, in the real daemon's wording."""
 
     UNKNOWN = "not found"
     NO_PARAMETER = "Missing argument"
@@ -90,35 +90,35 @@ class Fault(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A command in canonical words (`list maps raw format`) and its parameters by the word before them."""
+    """A command in canonical words (`list maps raw format`), and its parameters keyed by the preceding word."""
 
     words: str
     parameters: Mapping[str, str]
 
 
 def _canonical() -> tuple[Mapping[str, str], frozenset[str], frozenset[str]]:
-    """The canonical word of each word, the words that take a parameter, and all commands."""
+    """Return the canonical form of each word, the words that take a parameter, and all valid commands."""
     words: dict[str, str] = {}
-    takers: set[str] = set()
+    parameter_words: set[str] = set()
     commands: set[str] = set()
     for line in REFERENCE.splitlines():
         command: list[str] = []
         for part in line.split():
             if part.startswith("$"):
-                takers.add(command[-1])
+                parameter_words.add(command[-1])
                 continue
             names = part.split("|")
             words.update(dict.fromkeys(names, names[0]))
             command.append(names[0])
         commands.add(" ".join(command))
-    return words, frozenset(takers), frozenset(commands)
+    return words, frozenset(parameter_words), frozenset(commands)
 
 
 _WORDS, _TAKERS, _COMMANDS = _canonical()
 
 
 def parse(command: str) -> Request | Fault | None:
-    """Understand a command. Nothing means that the daemon answers a bare `fail`: an unknown verb followed by something."""
+    """Parse a command. Return None for an unknown verb followed by more words, to which the daemon replies with a bare `fail`."""
     parts = _split(command)
     if not parts:
         return Fault.EMPTY
@@ -142,7 +142,7 @@ def parse(command: str) -> Request | Fault | None:
 
 
 def answer(daemon: Daemon, command: str, *, root: bool) -> str:
-    """The reply to one command. Anybody may list; the rest is for root."""
+    """Run one command and return the reply. All commands except listings require root."""
     request = parse(command)
     if request is None:
         return FAIL
@@ -156,7 +156,7 @@ def answer(daemon: Daemon, command: str, *, root: bool) -> str:
 
 
 def _split(command: str) -> Sequence[str]:
-    """The words of a command; one in double quotes may hold blanks."""
+    """Split a command into words. A word in double quotes may contain spaces."""
     parts: list[str] = []
     for n, chunk in enumerate(command.strip("\r\n").split('"')):
         if n % 2:
@@ -167,11 +167,11 @@ def _split(command: str) -> Sequence[str]:
 
 
 def _lookup(part: str) -> str | None:
-    """The canonical word for a word or an unambiguous beginning of one."""
+    """Return the canonical form of a word or of an unambiguous prefix, or None if there is none."""
     if part in _WORDS:
         return _WORDS[part]
-    found = [word for word in _WORDS if part and word.startswith(part)]
-    return _WORDS[found[0]] if len(found) == 1 else None
+    matches = [word for word in _WORDS if part and word.startswith(part)]
+    return _WORDS[matches[0]] if len(matches) == 1 else None
 
 
 Handler = Callable[[Daemon, Mapping[str, str]], str]
@@ -182,13 +182,13 @@ def _listing(daemon: Daemon) -> Listing:
     return Listing(list(daemon.maps.values()), list(daemon.paths.values()), daemon.config, daemon.now, tells_revision=revision)
 
 
-def _maps(form: str | None = None, *, raw: bool = False) -> Handler:
-    """An empty listing is answered with a bare ok."""
-    return lambda d, p: _listing(d).maps_text(form or p["format"], raw=raw) or OK
+def _maps(template: str | None = None, *, raw: bool = False) -> Handler:
+    """Return a handler that lists maps. The reply for an empty listing is a bare `ok`."""
+    return lambda d, p: _listing(d).maps_text(template or p["format"], raw=raw) or OK
 
 
-def _paths(form: str | None = None, *, raw: bool = False) -> Handler:
-    return lambda d, p: _listing(d).paths_text(form or p["format"], raw=raw) or OK
+def _paths(template: str | None = None, *, raw: bool = False) -> Handler:
+    return lambda d, p: _listing(d).paths_text(template or p["format"], raw=raw) or OK
 
 
 def _one_map(show: Callable[[Listing, Map, Mapping[str, str]], str]) -> Handler:
@@ -199,8 +199,8 @@ def _one_map(show: Callable[[Listing, Map, Mapping[str, str]], str]) -> Handler:
     return handle
 
 
-def _outcome(act: Callable[[Daemon, Mapping[str, str]], bool]) -> Handler:
-    return lambda d, p: OK if act(d, p) else FAIL
+def _outcome(action: Callable[[Daemon, Mapping[str, str]], bool]) -> Handler:
+    return lambda d, p: OK if action(d, p) else FAIL
 
 
 def _show_path(daemon: Daemon, parameters: Mapping[str, str]) -> str:
@@ -285,4 +285,4 @@ _HANDLERS: Mapping[str, Handler] = {
     "getprkey map": _one_map(lambda listing, m, p: "none\n"),
     "quit": lambda d, p: OK,
 }
-"""Commands of the reference that are not here are refused with `fail`."""
+"""The handler of each command. Commands in the help text that have no handler are refused with `fail`."""

@@ -1,4 +1,4 @@
-"""The keywords of `multipath.conf` by section, in the daemon's own order, and how each one's value is read and printed.
+"""The keywords of `multipath.conf` by section, in the daemon's own order, with the parser for each keyword's value.
 
 Source: multipath.conf(5) of multipath-tools 0.9.4.
 """
@@ -13,12 +13,12 @@ from apply.options.posix_regex import compile_rule
 INT_MAX = 2**31 - 1
 UINT_MAX = 2**32 - 1
 DEAD_INTERVAL = UINT_MAX - 1
-"""What a refused `polling_interval` becomes, in seconds: path checks stop."""
+"""The value in seconds that an invalid `polling_interval` gets. It effectively stops path checks."""
 
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """A value as the daemon took it. Words and texts are printed in quotes, numbers bare."""
+    """A value that the daemon accepted. Keywords and strings are printed in quotes, and numbers without."""
 
     text: str
     quoted: bool = True
@@ -29,14 +29,14 @@ class Value:
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """What became of a raw value: taken (perhaps capped, with a `warning`), or left out with a `warning`."""
+    """The result of parsing a raw value. A rejected value is None and has a `warning`. A capped value has a `warning` too."""
 
     value: Value | None
     warning: str = ""
 
 
 Reader = Callable[[str, str], Reading]
-"""Called with the keyword and the raw value."""
+"""A function that parses a value, given the keyword and the raw value."""
 
 
 def _refused(keyword: str, raw: str) -> Reading:
@@ -70,7 +70,7 @@ def regex(keyword: str, raw: str) -> Reading:
 
 
 def counted(position: int) -> Reader:
-    """A text whose word number `position` must be the count of the words after it."""
+    """Return a parser for a string whose word at index `position` must be the number of words that follow it."""
 
     def read(keyword: str, raw: str) -> Reading:
         words = raw.split()
@@ -85,7 +85,7 @@ def counted(position: int) -> Reader:
 
 
 def one_of(words: Mapping[str, str]) -> Reader:
-    """An enumeration: what may be written, and what it means."""
+    """Return a parser for an enumeration. `words` maps each accepted spelling to its canonical form."""
 
     def read(keyword: str, raw: str) -> Reading:
         return Reading(Value(words[raw])) if raw in words else _refused(keyword, raw)
@@ -94,7 +94,7 @@ def one_of(words: Mapping[str, str]) -> Reader:
 
 
 def number(low: int, high: int = INT_MAX, words: Mapping[str, Value] | None = None) -> Reader:
-    """An integer that is capped at its range, or one of some words."""
+    """Return a parser for an integer that is clamped to its range, or for one of the given `words`."""
 
     def read(keyword: str, raw: str) -> Reading:
         if words and raw in words:
@@ -111,7 +111,7 @@ def number(low: int, high: int = INT_MAX, words: Mapping[str, Value] | None = No
 
 
 def unsigned(high: int) -> Reader:
-    """A number that is refused, not capped, outside its range."""
+    """Return a parser for an unsigned integer that is rejected, not clamped, if it is out of range."""
 
     def read(keyword: str, raw: str) -> Reading:
         if re.fullmatch(r"\d{1,40}", raw) is None or int(raw) > high:
@@ -135,7 +135,7 @@ def octal_mode(keyword: str, raw: str) -> Reading:
 
 
 def user(keyword: str, raw: str) -> Reading:
-    """A user's name or number; the daemon looks up `gid` among the users too."""
+    """Parse a user name or number. Like the real daemon, this also looks up a `gid` name in the user database."""
     if re.fullmatch(r"\d{1,9}", raw):
         return Reading(Value(f"0{int(raw):o}", quoted=False))
     try:
@@ -326,12 +326,12 @@ INITIAL: Mapping[str, Value] = {
     "marginal_pathgroups": Value("off"),
     "recheck_wwid": Value("no"),
 }
-"""`defaults` before any file is read. Keywords that are absent here have no value until a file gives one."""
+"""The built-in `defaults`. Keywords that are missing here have no value until a file sets one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """A section's grammar: its keywords, its own sections, and which of both may repeat without a warning."""
+    """A section's grammar: its keywords, its subsections, and the names that may repeat without a warning."""
 
     keywords: Mapping[str, Reader]
     sections: Mapping[str, "Section"] = field(default_factory=dict)

@@ -1,4 +1,4 @@
-"""The effective configuration: all files folded, and what the result means for one map or path."""
+"""The simulated daemon's effective configuration: all files merged, and the resulting options for a map or path."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -24,7 +24,7 @@ from apply.simulated.lun_file import Lun, LunPath
 
 Options = Mapping[str, Value]
 
-DEFAULT_INTERVAL = 5  # seconds between path checks, and the first value of max_polling_interval is four times this
+DEFAULT_INTERVAL = 5  # seconds between path checks; max_polling_interval defaults to four times this
 QUEUE = "queue_if_no_path"
 
 _BUILT_IN_DEVNODE = "!^(sd[a-z]|dasd[a-z]|nvme[0-9])"
@@ -41,13 +41,13 @@ FILTER_WORDS = ("devnode", "wwid", "property", "protocol")
 
 
 class Filter(NamedTuple):
-    """A blacklist or its exceptions: rules by what they look at, and (vendor, product) pairs of which one may be empty."""
+    """A blacklist or its exceptions: rules by attribute, and (vendor, product) pairs in which one element may be empty."""
 
     rules: Mapping[str, tuple[str, ...]]
     devices: tuple[tuple[str, str], ...]
 
-    def hits(self, word: str, subject: str) -> bool:
-        return any(_rule(r).matches(subject) for r in self.rules[word])
+    def hits(self, attribute: str, subject: str) -> bool:
+        return any(_rule(r).matches(subject) for r in self.rules[attribute])
 
     def hits_device(self, vendor: str, product: str) -> bool:
         return any(_rule(v or ".*").matches(vendor) and _rule(p or ".*").matches(product) for v, p in self.devices)
@@ -55,7 +55,7 @@ class Filter(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class MapOptions:
-    """What the configuration says of one map. `no_path_retry` is undef, fail, queue or a number of checks."""
+    """The effective options of one map. `no_path_retry` is undef, fail, queue or a number of checks."""
 
     alias: str | None
     friendly_prefix: str | None
@@ -68,7 +68,7 @@ class MapOptions:
 
 @dataclass(frozen=True, slots=True)
 class PathOptions:
-    """What the configuration says of one path."""
+    """The effective options of one path."""
 
     checker: str
     prio: str
@@ -76,7 +76,7 @@ class PathOptions:
 
 @dataclass(frozen=True)
 class Config:
-    """The folded files. `multipaths` is by WWID; `discarded` are the WWIDs whose alias another WWID has taken."""
+    """The merged configuration files. `multipaths` is keyed by WWID."""
 
     defaults: Options
     blacklist: Filter
@@ -97,7 +97,7 @@ class Config:
 
     @property
     def checks_paths(self) -> bool:
-        """False after a refused polling interval: the daemon then never looks at a path again."""
+        """Whether the path checker runs. It never runs after an invalid polling interval."""
         return self.polling_interval < DEAD_INTERVAL
 
     @property
@@ -105,7 +105,7 @@ class Config:
         return self.defaults["find_multipaths"].text
 
     def for_map(self, lun: Lun) -> MapOptions:
-        """Precedence: multipaths, overrides, devices, defaults."""
+        """Return the options for a LUN's map. The order of precedence is multipaths, overrides, devices, defaults."""
         own = self.multipaths.get(lun.wwid, {})
         layers = (own, self.overrides, *self._devices(lun), self.defaults)
 
@@ -131,7 +131,7 @@ class Config:
         return PathOptions(checker, prio)
 
     def blacklisted(self, lun: Lun, path: LunPath) -> bool:
-        """Whether the daemon ignores the path. An exception rescues only from rules that look at the same thing."""
+        """Return whether the daemon ignores the path. An exception overrides only blacklist rules on the same attribute."""
         subjects = {"devnode": path.dev, "wwid": lun.wwid, "protocol": path.protocol}
         if any(self.blacklist.hits(w, s) and not self.exceptions.hits(w, s) for w, s in subjects.items()):
             return True
@@ -142,7 +142,7 @@ class Config:
 
 
 def device_matches(device: Options, lun: Lun) -> bool:
-    """Whether a `device` section is about this LUN: vendor, product and revision are expressions, an absent one matches."""
+    """Return whether a `device` section matches the LUN. Vendor, product and revision are regexes, and a missing one matches."""
     subjects = (("vendor", lun.vendor), ("product", lun.product), ("revision", lun.rev))
     return all(_rule(device[k].text).matches(s) for k, s in subjects if k in device)
 
@@ -151,19 +151,21 @@ def device_matches(device: Options, lun: Lun) -> bool:
 def _rule(text: str) -> Rule:
     rule = compile_rule(text)
     if rule is None:
-        raise ValueError(text)  # the readers let only what compiles through
+        raise ValueError(text)  # the value parsers accept only expressions that compile
     return rule
 
 
 def build(files: Iterable[ParsedFile]) -> Config:
-    """Fold the files in the order in which the daemon reads them; later settings win, filters add up."""
-    fold = _Fold()
+    """Merge the files in the daemon's reading order. Later settings take precedence, and filter rules accumulate."""
+    builder = _Fold()
     for parsed in files:
-        fold.add(parsed)
-    return fold.config()
+        builder.add(parsed)
+    return builder.config()
 
 
 class _Fold:
+    """Accumulates the settings and warnings of the configuration files, one file at a time."""
+
     def __init__(self) -> None:
         self.warnings: list[str] = []
         self._defaults: dict[str, Value] = {}
@@ -194,7 +196,7 @@ class _Fold:
                     self._multipaths.append(self._read(inner, MULTIPATH, {}))
             else:
                 self._filter(block)
-        # A file is read in one go: what it says of its shape and of its values comes line by line.
+        # The real daemon reads a file in one pass, so its syntax and value warnings are interleaved in line order.
         self.warnings += [c.text for c in sorted(self._complaints, key=lambda c: c.line)]
 
     def _complain(self, line: int, text: str) -> None:
@@ -212,10 +214,10 @@ class _Fold:
             warnings=tuple(self.warnings),
         )
 
-    def _read(self, block: Block, readers: Mapping[str, Reader], into: dict[str, Value]) -> dict[str, Value]:
+    def _read(self, block: Block, parsers: Mapping[str, Reader], into: dict[str, Value]) -> dict[str, Value]:
         for item in block.items:
             if isinstance(item, Setting):
-                value = self._value(item, readers[item.keyword])
+                value = self._value(item, parsers[item.keyword])
                 keyword = "path_checker" if item.keyword == "checker" else item.keyword
                 if value is not None:
                     into[keyword] = value
@@ -223,15 +225,15 @@ class _Fold:
                     into.setdefault(keyword, Value(str(DEAD_INTERVAL), quoted=False))
         return into
 
-    def _value(self, setting: Setting, reader: Reader) -> Value | None:
-        reading = reader(setting.keyword, setting.value)
-        if reading.warning == "parsing failed":
+    def _value(self, setting: Setting, parser: Reader) -> Value | None:
+        result = parser(setting.keyword, setting.value)
+        if result.warning == "parsing failed":
             self._complain(setting.line, f"{self._file} line {setting.line}, parsing failed: {setting.source}")
-        elif reading.warning.startswith("ignoring deprecated"):
-            self._complain(setting.line, f"{self._file} line {setting.line}: {reading.warning}")
-        elif reading.warning:
-            self._complain(setting.line, f"{self._file} line {setting.line}, {reading.warning}")
-        return reading.value
+        elif result.warning.startswith("ignoring deprecated"):
+            self._complain(setting.line, f"{self._file} line {setting.line}: {result.warning}")
+        elif result.warning:
+            self._complain(setting.line, f"{self._file} line {setting.line}, {result.warning}")
+        return result.value
 
     def _protocol(self, block: Block) -> None:
         options = self._read(block, PROTOCOL, {})
@@ -245,8 +247,8 @@ class _Fold:
         if "vendor" not in options or "product" not in options:
             self._complain(self._end, f"device config in {self._file.rpartition('/')[2]} missing vendor or product parameter")
             return
-        same = ("vendor", "product", "revision")
-        earlier = next((d for d in self._devices if all(d.get(k) == options.get(k) for k in same)), None)
+        identifying = ("vendor", "product", "revision")
+        earlier = next((d for d in self._devices if all(d.get(k) == options.get(k) for k in identifying)), None)
         if earlier is None:
             self._devices.append(options)
         else:
@@ -275,14 +277,14 @@ class _Fold:
             interval = longest // 4 if longest >= 4 else 1
         else:
             interval = min(interval, longest)
-        settled = {"polling_interval": Value(str(interval), quoted=False), "max_polling_interval": Value(str(longest), quoted=False)}
-        return {**INITIAL, **given, **settled}
+        intervals = {"polling_interval": Value(str(interval), quoted=False), "max_polling_interval": Value(str(longest), quoted=False)}
+        return {**INITIAL, **given, **intervals}
 
     def _settled_filter(self, name: str, devnode: str, prop: str, devices: Sequence[tuple[str, ...]]) -> Filter:
         rules, pairs = self._filters[name]
         built_in = {"devnode": devnode, "property": prop}
-        folded = {w: tuple(dict.fromkeys([*rules[w], *filter(None, [built_in.get(w)])])) for w in FILTER_WORDS}
-        return Filter(folded, tuple(dict.fromkeys([*pairs, *((v, p) for v, p in devices)])))
+        merged = {w: tuple(dict.fromkeys([*rules[w], *filter(None, [built_in.get(w)])])) for w in FILTER_WORDS}
+        return Filter(merged, tuple(dict.fromkeys([*pairs, *((v, p) for v, p in devices)])))
 
     def _settled_multipaths(self) -> dict[str, Options]:
         merged: dict[str, dict[str, Value]] = {}
@@ -298,17 +300,17 @@ class _Fold:
 
 
 def without_duplicate_aliases(config: Config) -> tuple[Config, tuple[str, ...]]:
-    """The configuration as the daemon uses it: of two WWIDs with one alias the first keeps it. Also what it logs of that."""
+    """Remove duplicate aliases, keeping each for its first WWID as the daemon does. Also return the messages that it logs."""
     owners: dict[str, str] = {}
-    kept: dict[str, Options] = {}
-    complaints = []
+    multipaths: dict[str, Options] = {}
+    messages = []
     for wwid, options in config.multipaths.items():
         alias = options["alias"].text if "alias" in options else None
         if alias is not None and owners.setdefault(alias, wwid) != wwid:
-            complaints.append(f'ERROR: alias "{alias}" bound to multiple wwids in multipath.conf, discarding binding to {wwid}')
+            messages.append(f'ERROR: alias "{alias}" bound to multiple wwids in multipath.conf, discarding binding to {wwid}')
             options = {k: v for k, v in options.items() if k != "alias"}
-        kept[wwid] = options
-    return replace(config, multipaths=kept), tuple(complaints)
+        multipaths[wwid] = options
+    return replace(config, multipaths=multipaths), tuple(messages)
 
 
 def _blocks(block: Block) -> list[Block]:

@@ -1,7 +1,9 @@
-"""The grammar of `multipath.conf`: bytes in, sections and settings out; every quirk is a warning and nothing is fatal.
+"""The simulated daemon's parser for `multipath.conf`. Every syntax error is a warning, and none is fatal.
 
-A line is one keyword with one value, a section's header with `{` at its end, or `}`. Outside double quotes a byte that is not ASCII is a
-blank and `#` or `!` starts a comment; inside them `""` is a quote. Source: multipath.conf(5) and the 0.9.4 daemon's behaviour.
+A line is a keyword with one value, a section header that ends with `{`, or `}`. Outside double quotes, a non-ASCII byte is
+whitespace and `#` or `!` starts a comment. Inside them, `""` is a literal quote.
+
+Source: multipath.conf(5) and the behaviour of the 0.9.4 daemon.
 """
 
 from collections.abc import Iterator
@@ -11,14 +13,14 @@ from typing import NamedTuple
 from apply.simulated.conf_keywords import GRAMMAR, Section
 
 LINE_BYTES = 1023
-"""The daemon's line buffer: a longer line is split, and each piece is a line of its own."""
+"""The size of the daemon's line buffer. A longer line is split, and each piece is parsed as a separate line."""
 
 _BLANK = frozenset(" \t\v\f\r\n")
 
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """A keyword and its raw value. `source` is the line as it stands in the file."""
+    """A keyword and its raw value. `source` is the original line."""
 
     keyword: str
     value: str
@@ -28,7 +30,7 @@ class Setting:
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A section with its settings and sections in file order."""
+    """A section with its settings and subsections in file order."""
 
     name: str
     line: int
@@ -36,7 +38,7 @@ class Block:
 
 
 class Complaint(NamedTuple):
-    """A warning and the line at which the daemon utters it; what it says of the whole file comes after the last line."""
+    """A warning and the line at which the daemon logs it. Warnings about the whole file come after the last line."""
 
     line: int
     text: str
@@ -44,7 +46,7 @@ class Complaint(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ParsedFile:
-    """What one file says, and what the daemon would complain of."""
+    """The sections of one file, and the warnings that the daemon would log for it."""
 
     file: str
     blocks: tuple[Block, ...]
@@ -53,7 +55,7 @@ class ParsedFile:
 
 
 def parse(content: bytes, file: str) -> ParsedFile:
-    """Parse one file; `file` is how the warnings call it."""
+    """Parse one file. `file` is the name used in warnings."""
     reader = _Reader(content, file)
     blocks = reader.section(GRAMMAR, "", top=True)
     return ParsedFile(file, tuple(b for b in blocks if isinstance(b, Block)), tuple(reader.complaints), reader.line)
@@ -68,9 +70,9 @@ class _Reader:
         self.complaints: list[Complaint] = []
 
     def section(self, grammar: Section, name: str, *, top: bool = False) -> list[Setting | Block]:
-        """Read on to the end of this section. An unclosed one swallows the rest of its file and no other file."""
+        """Parse to the end of the current section. An unclosed section extends to the end of its file, but no further."""
         items: list[Setting | Block] = []
-        seen: set[str] = set()
+        seen_keywords: set[str] = set()
         for source in self._lines:
             self.line += 1
             words = _words(source)
@@ -81,14 +83,14 @@ class _Reader:
                 if not top:
                     return items
                 self._warn(f"unmatched '}}' at line {self.line} of {self._file}")
-            known = keyword in grammar.sections or keyword in grammar.keywords
-            if not known:
+            is_known = keyword in grammar.sections or keyword in grammar.keywords
+            if not is_known:
                 place = "" if top else f" in the {name} section"
                 self._warn(f"{self._file} line {self.line}, invalid keyword{place}: {keyword}")
                 continue
-            if keyword in seen and keyword not in grammar.repeatable:
+            if keyword in seen_keywords and keyword not in grammar.repeatable:
                 self._warn(f"{self._file} line {self.line}, duplicate keyword: {keyword}")
-            seen.add(keyword)
+            seen_keywords.add(keyword)
             if keyword in grammar.sections and _opens(words, grammar, keyword):
                 line = self.line
                 items.append(Block(keyword, line, tuple(self.section(grammar.sections[keyword], keyword))))
@@ -100,7 +102,7 @@ class _Reader:
         return items
 
     def _well_formed(self, words: list["_Word"], grammar: Section) -> bool:
-        """Complain of the line's shape; False if the daemon skips the line."""
+        """Warn about syntax errors in the line. Return False if the daemon skips the line."""
         where = f"on line {self.line} of {self._file}"
         first = words[0]
         if first.mark and first.text == '"':
@@ -143,19 +145,19 @@ class _Reader:
 
 @dataclass(frozen=True, slots=True)
 class _Word:
-    """A word of a line; a `mark` is a bare brace or a quote, which no quoted text can be."""
+    """A token of a line. `is_delimiter` distinguishes a bare brace or quote from quoted text with the same content."""
 
     text: str
     mark: bool = False
 
 
 def _opens(words: list[_Word], grammar: Section, keyword: str) -> bool:
-    """Whether the line opens a section; a keyword that is also a setting does so only with its brace."""
+    """Return whether the line opens a section. A keyword that is also a setting opens one only if a brace follows."""
     return keyword not in grammar.keywords or (len(words) > 1 and words[1].mark and words[1].text == "{")
 
 
 def _lines(content: bytes) -> Iterator[str]:
-    """The lines as the daemon's buffer holds them: split when too long, cut at a NUL or a carriage return. One character is one byte."""
+    """Yield lines as the daemon buffers them: split if too long, and truncated at a NUL or CR. Each character is one byte."""
     for whole in content.split(b"\n"):
         for start in range(0, max(len(whole), 1), LINE_BYTES):
             piece = whole[start : start + LINE_BYTES].split(b"\0", 1)[0].lstrip(b"\r").split(b"\r", 1)[0]
@@ -164,45 +166,45 @@ def _lines(content: bytes) -> Iterator[str]:
 
 def _words(line: str) -> list[_Word]:
     words: list[_Word] = []
-    at = 0
+    offset = 0
     end = len(line)
     while True:
-        while at < end and (line[at] in _BLANK or line[at] > "\x7f"):
-            at += 1
-        if at == end or line[at] in "!#":
+        while offset < end and (line[offset] in _BLANK or line[offset] > "\x7f"):
+            offset += 1
+        if offset == end or line[offset] in "!#":
             return words
-        if line[at] == '"':
-            at += 1
+        if line[offset] == '"':
+            offset += 1
             words.append(_Word('"', mark=True))
-            text, at, closed = _quoted(line, at)
+            text, offset, closed = _quoted(line, offset)
             if text or not closed:
                 words.append(_Word(text))
             if not closed:
                 return words
             words.append(_Word('"', mark=True))
-        elif line[at] in "{}":
-            words.append(_Word(line[at], mark=True))
-            at += 1
+        elif line[offset] in "{}":
+            words.append(_Word(line[offset], mark=True))
+            offset += 1
         else:
-            start = at
-            while at < end and line[at] not in '!#{}"' and line[at] not in _BLANK and line[at] <= "\x7f":
-                at += 1
-            words.append(_Word(line[start:at]))
+            start = offset
+            while offset < end and line[offset] not in '!#{}"' and line[offset] not in _BLANK and line[offset] <= "\x7f":
+                offset += 1
+            words.append(_Word(line[start:offset]))
 
 
 def _quoted(line: str, start: int) -> tuple[str, int, bool]:
-    """The text from `start` to the closing quote, where the line goes on, and whether the quote was there at all."""
+    """Return the text from `start` to the closing quote, the offset after that quote, and whether the quote was found."""
     text = ""
-    at = start
+    offset = start
     while True:
-        closing = line.find('"', at)
+        closing = line.find('"', offset)
         if closing < 0:
-            return text + line[at:], len(line), False
-        text += line[at:closing]
+            return text + line[offset:], len(line), False
+        text += line[offset:closing]
         if line[closing + 1 : closing + 2] != '"':
             return text, closing + 1, True
         text += '"'
-        at = closing + 2
+        offset = closing + 2
 
 
 def _value(words: list[_Word]) -> str:

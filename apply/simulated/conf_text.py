@@ -1,4 +1,4 @@
-"""The text of `show config` and `show config local`, line for line as the daemon prints it."""
+"""The output of `show config` and `show config local`, line for line as the real daemon prints it."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -10,14 +10,14 @@ from apply.simulated.lun_file import Lun
 
 @dataclass(frozen=True, slots=True)
 class LocalView:
-    """What `show config local` leaves in: the maps (WWID, name) in listing order, and the LUNs whose devices are present."""
+    """The inputs that restrict `show config local`: the maps as (WWID, name) in listing order, and the LUNs that are present."""
 
     maps: Sequence[tuple[str, str]]
     luns: Sequence[Lun]
 
 
 def show_config(config: Config, local: LocalView | None = None) -> str:
-    """The text of `show config`, or of `show config local` with a view of what is present."""
+    """Return the output of `show config`, or of `show config local` if `local` is given."""
     devices = config.devices if local is None else [d for d in config.devices if any(device_matches(d, lun) for lun in local.luns)]
     lines = ["defaults {", *_options(config.defaults, READERS, 1), "}"]
     lines += _filter_lines("blacklist", config.blacklist) + _filter_lines("blacklist_exceptions", config.exceptions)
@@ -61,5 +61,5 @@ def _multipath_lines(config: Config, local: LocalView | None) -> list[str]:
 
 
 def _name_comment(wwid: str, names: Mapping[str, str]) -> list[str]:
-    """A map's name goes into a comment when it is not its WWID."""
+    """Return a comment line with the map's name, unless the name is its WWID."""
     return [f'\t\t# alias "{names[wwid]}"'] if names.get(wwid, wwid) != wwid else []

@@ -1,6 +1,6 @@
-"""The daemon's listings of maps and paths: JSON, columns, raw formats, topology and status, in its exact layout.
+"""The simulated daemon's listings of maps and paths (JSON, columns, raw formats, topology, status), in the real layout.
 
-No text is escaped anywhere, as in the real daemon: a quote in a name makes the JSON invalid.
+As in the real daemon, nothing is escaped, so a quote in a name makes the JSON invalid.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -85,14 +85,14 @@ class Listing:
 
     # Columns and raw formats
 
-    def maps_text(self, form: str, *, raw: bool) -> str:
-        return _table(form, self._maps, self._map_columns, raw=raw)
+    def maps_text(self, template: str, *, raw: bool) -> str:
+        return _table(template, self._maps, self._map_columns, raw=raw)
 
-    def map_text(self, m: Map, form: str, *, raw: bool) -> str:
-        return _table(form, [m], self._map_columns, raw=raw)
+    def map_text(self, m: Map, template: str, *, raw: bool) -> str:
+        return _table(template, [m], self._map_columns, raw=raw)
 
-    def paths_text(self, form: str, *, raw: bool) -> str:
-        return _table(form, self._paths, self._path_columns, raw=raw)
+    def paths_text(self, template: str, *, raw: bool) -> str:
+        return _table(template, self._paths, self._path_columns, raw=raw)
 
     @property
     def _map_columns(self) -> Mapping[str, tuple[str, Callable[[Map], str]]]:
@@ -175,7 +175,7 @@ class Listing:
         return "".join(f"{line}\n" for line in lines)
 
     def status(self) -> str:
-        """Counts of checker states over all paths, also those in no map, and how many paths are in maps."""
+        """Return the number of paths per checker state, including orphans, and the number of paths in maps."""
         states = [p.state.status if p.checker or not p.map else "wild" for p in self._paths]
         counts = "".join(f"{word:<20}{states.count(word)}\n" for word in _STATUS_ORDER if word in states)
         return f"path checker states:\n{counts}\npaths: {sum(p.map is not None for p in self._paths)}\nbusy: False\n"
@@ -197,7 +197,7 @@ class Listing:
         return f"{m.retry} chk" if m.usable else "off"
 
     def _next_check(self, path: Path) -> str:
-        """The seconds to the next check; a path that is not ready is looked at more often."""
+        """Return the progress bar until the next check. A path that is not ready is checked more often."""
         if path.map is None:
             return "orphan"
         interval = self._config.max_polling_interval if path.state.checker == "ready" else self._config.polling_interval
@@ -248,7 +248,7 @@ def _hcil(path: Path) -> str:
 
 
 def _identity(m: Map) -> tuple[str, str, str]:
-    """Vendor, product and revision of the map's first path."""
+    """Return the vendor, product and revision of the map's first path."""
     if not m.groups:
         return (NO_VALUE, NO_VALUE, NO_VALUE)
     lun = m.groups[0].paths[0].lun
@@ -261,7 +261,7 @@ def _progress(current: int, total: int) -> str:
 
 
 def size_text(count: int) -> str:
-    """A number of sectors in the unit in which it is below 1024; one decimal below ten."""
+    """Format a sector count in the smallest unit that gives a value below 1024. Values below ten get one decimal."""
     value = count / 2
     unit = 0
     while value >= 1024 and unit < 4:
@@ -270,9 +270,9 @@ def size_text(count: int) -> str:
     return f"{value:.1f}{'KMGTP'[unit]}" if value < 10 else f"{value:.0f}{'KMGTP'[unit]}"
 
 
-def _table(form: str, items: Sequence[Item], columns: Mapping[str, tuple[str, Callable[[Item], str]]], *, raw: bool) -> str:
-    """One line an item; unless raw also a header, with every column padded. A wildcard that the daemon does not know prints nothing."""
-    pieces = _pieces(form, columns)
+def _table(template: str, items: Sequence[Item], columns: Mapping[str, tuple[str, Callable[[Item], str]]], *, raw: bool) -> str:
+    """Format one line per item. Unless `raw`, add a header and pad the columns. Unknown wildcards print nothing."""
+    pieces = _pieces(template, columns)
     rows = [[piece if column is None else column(item) for piece, column in pieces] for item in items]
     if not raw and items:
         rows.insert(0, [piece for piece, _ in pieces])
@@ -281,16 +281,16 @@ def _table(form: str, items: Sequence[Item], columns: Mapping[str, tuple[str, Ca
     return "".join("".join(row) + "\n" for row in rows)
 
 
-def _pieces(form: str, columns: Mapping[str, tuple[str, Callable[[Item], str]]]) -> list[tuple[str, Callable[[Item], str] | None]]:
-    """The format cut into plain texts and columns (header and value)."""
+def _pieces(template: str, columns: Mapping[str, tuple[str, Callable[[Item], str]]]) -> list[tuple[str, Callable[[Item], str] | None]]:
+    """Split a format string into literal characters and columns, as (text or header, value getter or None)."""
     pieces: list[tuple[str, Callable[[Item], str] | None]] = []
-    at = 0
-    while at < len(form):
-        if form[at] != "%":
-            pieces.append((form[at], None))
-            at += 1
+    offset = 0
+    while offset < len(template):
+        if template[offset] != "%":
+            pieces.append((template[offset], None))
+            offset += 1
         else:
-            if form[at + 1 : at + 2] in columns:
-                pieces.append(columns[form[at + 1]])
-            at += 2
+            if template[offset + 1 : offset + 2] in columns:
+                pieces.append(columns[template[offset + 1]])
+            offset += 2
     return pieces

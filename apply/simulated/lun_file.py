@@ -1,4 +1,4 @@
-"""The LUN file: which LUNs and paths the simulated host sees, read from TOML and checked field by field."""
+"""The LUN file: a TOML description of the LUNs and paths that the simulated host sees, validated field by field."""
 
 import difflib
 import re
@@ -19,16 +19,16 @@ from store.text_decoding import InvalidText, read_text
 UNDEFINED = "[undef]"
 SECTOR_BYTES = 512
 _RACY_NS = 100_000_000
-"""How fresh a file may be, in nanoseconds, for its time not to tell the next write from the last one: several timer ticks."""
+"""A file younger than this many nanoseconds (several timer ticks) could be written again without a change of its mtime."""
 
 _SD_MAJORS = (8, 65, 66, 67, 68, 69, 70, 71, 128, 129, 130, 131, 132, 133, 134, 135)  # Linux: 16 disks each, then high minors
 
 
 class PathState(Enum):
-    """What the checker, sysfs and the kernel say of a path in one condition.
+    """A path condition, as the checker, sysfs and the kernel report it.
 
-    `checker` and `device` are the words of the listings, `status` that of `show status`. A `usable` path counts in a map's `paths`; an
-    `alive` one is not failed in the kernel's table.
+    `checker` and `device` appear in the listings, and `status` appears in `show status`. A `usable` path counts in a map's `paths`.
+    An `alive` path is not failed in the kernel's table.
     """
 
     READY = ("ready", "running", "up", True, True)
@@ -54,7 +54,7 @@ STATE_WORDS: Mapping[str, PathState] = {s.name.lower(): s for s in PathState} | 
 
 @dataclass(frozen=True, slots=True)
 class LunPath:
-    """One path as the file describes it; the names of ports are as the listings print them."""
+    """One path as the file describes it. Port names have the form that the listings print."""
 
     dev: str
     dev_t: str
@@ -75,7 +75,7 @@ class LunPath:
 
 @dataclass(frozen=True, slots=True)
 class Lun:
-    """One LUN and its paths. `open` means that something uses the map, `removed` that somebody took it away without the daemon."""
+    """One LUN and its paths. `open` means that its map is in use. `removed` means that the map was removed outside the daemon."""
 
     wwid: str
     vendor: str
@@ -90,9 +90,9 @@ class Lun:
 
 
 class LunFile:
-    """The file and what it said when it was last good.
+    """The LUN file and its last valid content.
 
-    A file time is as coarse as a timer tick, so one that was written just before it was read is looked into again.
+    An mtime is only as precise as a timer tick, so a file that was written just before it was read is read again next time.
     """
 
     def __init__(self, file: Path) -> None:
@@ -104,7 +104,7 @@ class LunFile:
         self.reread()
 
     def reread(self) -> bool:
-        """Read the file if it changed, and say whether it did; `UsageError`, once for each content, leaves `luns` as it was."""
+        """Reload the file and return whether it changed. Invalid content raises `UsageError` once and leaves `luns` unchanged."""
         try:
             status = self._file.stat()
             signature = (status.st_mtime_ns, status.st_size, status.st_ino)
@@ -114,8 +114,8 @@ class LunFile:
                 content = stream.read(limit("simulated_lun_file_bytes") + 1)
             self._signature = signature if abs(time.time_ns() - status.st_mtime_ns) > _RACY_NS else None
         except OSError as error:
-            known, self._content = self._content, b""
-            if known == b"":
+            previous, self._content = self._content, b""
+            if previous == b"":
                 return False
             raise UsageError(f"{self._file}: {error.strerror}", code="luns-unreadable", hint="give a readable TOML file of LUNs") from None
         if content == self._content:
@@ -126,12 +126,12 @@ class LunFile:
 
 
 def parse_luns(content: bytes, file: Path) -> tuple[Lun, ...]:
-    """The LUNs in the content of a file: see `parse_host`."""
+    """Return the LUNs that the file's content describes. See `parse_host`."""
     return parse_host(content, file)[0]
 
 
 def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
-    """Check what the file says; `UsageError` names the file and the field (`lun[0].path[1].state`)."""
+    """Parse and validate the file. A `UsageError` names the file and the field, such as `lun[0].path[1].state`."""
     try:
         check_length(content, limit("simulated_lun_file_bytes"))
         text = read_text(content)
@@ -144,13 +144,13 @@ def parse_host(content: bytes, file: Path) -> tuple[tuple[Lun, ...], Release]:
     top = _Table(file, "", document, ("lun", "release"))
     number = top.text("release", "", _shaped(r"(\d{1,4}\.\d{1,4}\.\d{1,4})?"), "a release such as 0.11.1")
     luns = tuple(_lun(top.table("lun", n, raw), n) for n, raw in enumerate(top.tables("lun")))
-    seen: dict[str, str] = {}
+    device_fields: dict[str, str] = {}
     for n, lun in enumerate(luns):
         for m, path in enumerate(lun.paths):
             where = f"lun[{n}].path[{m}].dev"
-            if path.dev in seen:
-                raise UsageError(f"{file}: {where}: {path.dev} is already {seen[path.dev]}", code="luns-invalid")
-            seen[path.dev] = where
+            if path.dev in device_fields:
+                raise UsageError(f"{file}: {where}: {path.dev} is already {device_fields[path.dev]}", code="luns-invalid")
+            device_fields[path.dev] = where
     major, minor, patch = map(int, number.split(".")) if number else (0, 0, 0)
     return luns, Release((major, minor, patch) if number else None)
 
@@ -163,7 +163,7 @@ _PATH_FIELDS = (
 
 
 class _Table:
-    """A TOML table with its place in the file, whose getters refuse what does not fit and say where."""
+    """A TOML table with its location in the file. Its getters reject invalid values and report that location."""
 
     def __init__(self, file: Path, place: str, raw: Mapping[str, Any], known: Collection[str]) -> None:
         self._file = file
@@ -171,12 +171,14 @@ class _Table:
         self._raw = raw
         for name in raw:
             if name not in known:
-                near = difflib.get_close_matches(name, known, 1)
-                raise self.error(name, "unknown field", hint=f"did you mean `{near[0]}`?" if near else f"known: {', '.join(known)}")
+                suggestions = difflib.get_close_matches(name, known, 1)
+                raise self.error(
+                    name, "unknown field", hint=f"did you mean `{suggestions[0]}`?" if suggestions else f"known: {', '.join(known)}"
+                )
 
     def error(self, name: str, problem: str, hint: str = "") -> UsageError:
-        place = f"{self._place}.{name}" if self._place else name
-        return UsageError(f"{self._file}: {place}: {problem}", code="luns-invalid", hint=hint)
+        location = f"{self._place}.{name}" if self._place else name
+        return UsageError(f"{self._file}: {location}: {problem}", code="luns-invalid", hint=hint)
 
     def has(self, name: str) -> bool:
         return name in self._raw
@@ -188,10 +190,10 @@ class _Table:
         return raw
 
     def table(self, name: str, index: int, raw: Any) -> "_Table":
-        place = f"{self._place}.{name}[{index}]" if self._place else f"{name}[{index}]"
+        location = f"{self._place}.{name}[{index}]" if self._place else f"{name}[{index}]"
         if not isinstance(raw, dict):
-            raise self.error(name, f"must be an array of tables, as in [[{place.split('[')[0]}]]")
-        return _Table(self._file, place, raw, _LUN_FIELDS if name == "lun" else _PATH_FIELDS)
+            raise self.error(name, f"must be an array of tables, as in [[{location.split('[')[0]}]]")
+        return _Table(self._file, location, raw, _LUN_FIELDS if name == "lun" else _PATH_FIELDS)
 
     def text(self, name: str, default: str | None = None, check: Callable[[str], bool] | None = None, what: str = "text") -> str:
         value = self._raw.get(name, default)
@@ -267,7 +269,7 @@ def _shaped(pattern: str) -> Callable[[str], bool]:
 
 
 def _device_number(dev: str) -> str | None:
-    """`major:minor` of an sd device (Linux Documentation/admin-guide/devices.txt); no answer for other drivers."""
+    """Return the `major:minor` of an sd device (Linux Documentation/admin-guide/devices.txt), or None for other drivers."""
     match = re.fullmatch(r"sd([a-z]{1,5})", dev)
     if match is None:
         return None
@@ -279,7 +281,7 @@ def _device_number(dev: str) -> str | None:
 
 
 def _lun_hex(number: int) -> str:
-    """The SAM LUN field: peripheral addressing below 256, flat addressing above."""
+    """Return the SAM LUN field, with peripheral addressing below 256 and flat addressing above."""
     return f"0x{(number if number < 256 else 0x4000 | number & 0x3FFF) << 48:016x}"
 
 

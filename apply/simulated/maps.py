@@ -1,4 +1,4 @@
-"""Maps and paths as the simulated daemon and kernel hold them, and how paths form groups."""
+"""Maps, paths and path groups as the simulated daemon and kernel represent them."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -8,7 +8,7 @@ from apply.simulated.conf_model import QUEUE, MapOptions
 from apply.simulated.lun_file import SECTOR_BYTES, Lun, LunPath, PathState
 
 NAME_BYTES = 127
-"""The longest name that device-mapper takes."""
+"""The longest name that device-mapper accepts, in bytes."""
 
 SELECTORS = frozenset({"round-robin", "queue-length", "service-time", "historical-service-time", "io-affinity"})
 CHECKERS = frozenset({"tur", "directio", "readsector0", "rdac", "emc_clariion", "hp_sw", "cciss_tur", "none"})
@@ -42,7 +42,7 @@ class Path:
 
     @property
     def usable(self) -> bool:
-        """Whether the daemon counts the path as active; without a checker it counts none."""
+        """Whether the daemon counts the path as active. A path without a checker never counts."""
         return self.state.usable and self.checker is not None
 
     @property
@@ -77,7 +77,7 @@ class Group:
 
 @dataclass(slots=True)
 class Recovery:
-    """A map without usable paths that queues for a bounded time. `counted` seconds are already in the map's statistics."""
+    """The state of a map that has no usable path and queues for a limited time. `counted` seconds are already in its statistics."""
 
     since: float
     ticks: int
@@ -99,7 +99,7 @@ class Counters:
 
 @dataclass(eq=False, slots=True)
 class Map:
-    """One device-mapper device with a multipath table. `queueing` is the kernel's flag; `active` is an index into `groups`."""
+    """One device-mapper device with a multipath table. `queueing` is the kernel's flag, and `active` is an index into `groups`."""
 
     wwid: str
     name: str
@@ -118,7 +118,7 @@ class Map:
     table: tuple[object, ...] = ()
     sets_failed_apart: bool = False
     registered: bool = False
-    """With its reservation key, as somebody told the daemon; keys themselves are not played."""
+    """Whether the daemon was told that the map's reservation key is registered. The keys themselves are not simulated."""
     rejected: bool = False
     """Whether the last `reconfigure` rejected the map but could not remove it. Its `multipath` section is then ignored."""
 
@@ -132,35 +132,35 @@ class Map:
 
     @property
     def retry(self) -> str:
-        """`no_path_retry` as it is in force: a person may have switched queueing off."""
+        """The effective `no_path_retry`, which is `fail` if queueing was disabled by command."""
         return "fail" if self.queueing_disabled else self.options.no_path_retry
 
     @property
     def features(self) -> str:
-        """The features as the kernel reports them: counted, in its own order."""
+        """The features as the kernel reports them: with a leading count, and in its own order."""
         words = list(self.options.features)
         ordered = [QUEUE] if self.queueing else []
         for name in ("pg_init_retries", "pg_init_delay_msecs", "queue_mode"):
             if name in words:
-                at = words.index(name)
-                ordered += words[at : at + 2]
+                index = words.index(name)
+                ordered += words[index : index + 2]
         return " ".join([str(len(ordered)), *ordered])
 
     def best(self) -> int:
-        """The index of the group to use: highest priority, then most usable paths, then first."""
+        """Return the index of the group to use: the highest priority, then the most usable paths, then the first."""
         ranks = [(g.prio, g.enabled, -n) for n, g in enumerate(self.groups) if g.enabled]
         return -max(ranks)[2] if ranks else 0
 
     def shape(self) -> tuple[object, ...]:
-        """What makes the kernel's table; a change of it is a reload. Queueing is switched by message and is not in it."""
+        """Return the values that define the kernel's table. A change requires a reload. Queueing is set by message and is excluded."""
         groups = tuple(tuple(p.spec.dev_t for p in g.paths) for g in self.groups)
         return (self.options.selector, self.options.features, self.hwhandler, self.sectors, groups)
 
 
 def group_paths(policy: str, paths: Sequence[Path], *, failed_apart: bool = False) -> list[Group]:
-    """Form path groups in the order of the table: by falling priority, then falling number of usable paths.
+    """Group paths in table order: by descending priority, then by descending number of usable paths.
 
-    With `failed_apart` the priority of a path that has failed is not known, so `group_by_prio` gives it another group.
+    With `isolate_failed`, a failed path has an unknown priority, so `group_by_prio` puts it into a separate group.
     """
     if policy == "multibus":
         return [Group(list(paths))] if paths else []
@@ -177,7 +177,7 @@ def group_paths(policy: str, paths: Sequence[Path], *, failed_apart: bool = Fals
 
 
 def table_accepted(options: MapOptions) -> bool:
-    """Whether the kernel takes a table with these options: it knows the selector and every feature word."""
+    """Return whether the kernel accepts a table with these options, which requires a known selector and valid features."""
     selector = options.selector.split()
     if not selector or selector[0] not in SELECTORS:
         return False
@@ -198,7 +198,7 @@ def table_accepted(options: MapOptions) -> bool:
 
 
 def name_accepted(name: str) -> bool:
-    """Whether device-mapper takes a name; what it would mangle is taken here too."""
+    """Return whether device-mapper accepts the name. Names that it would mangle are accepted too."""
     return 0 < len(name.encode("utf-8", "surrogateescape")) <= NAME_BYTES
 
 
@@ -212,5 +212,5 @@ def common_sectors(paths: Sequence[Path]) -> int | None:
 
 
 def remaining(due: float, now: float) -> int:
-    """Whole seconds until `due`, rounded up, never negative."""
+    """Return the seconds until `due`, rounded up and never negative."""
     return max(0, ceil(due - now))

@@ -1,7 +1,8 @@
-"""The simulated daemon: its maps and paths, and what configuration, LUN file and commands do to them.
+"""The simulated daemon's state: its maps and paths, and how the configuration, the LUN file and commands change them.
 
-The daemon is driven from outside and never waits. `refresh` takes up what happened since the last call: a rewritten LUN file, and time
-that ran out (queueing, failback). `configure` is one pass of `reconfigure`; the caller runs it some time after `reconfiguring` was set.
+The daemon is driven by its caller and never blocks. `refresh` processes what happened since the previous call: changes to the LUN
+file and expired timers (queueing, failback). `configure` runs one `reconfigure` pass. The caller runs it some time after
+`reconfiguring` was set.
 """
 
 import logging
@@ -37,8 +38,9 @@ Visible = Mapping[str, tuple[Lun, LunPath]]
 class Daemon:
     """One simulated multipathd.
 
-    `maps` is in the order of the listings, by WWID; `paths` in the order of discovery, by device name. `clock` counts seconds and never
-    goes back. Raises `UsageError` for a bad LUN file and `UnavailableError` for an unusable configuration directory, at construction only.
+    `maps` is keyed by WWID, in listing order. `paths` is keyed by device name, in discovery order. `clock` returns monotonic seconds.
+
+    Only the constructor raises: `UsageError` for an invalid LUN file, and `UnavailableError` for an unusable configuration directory.
     """
 
     def __init__(self, etc_dir: FilePath, luns: FilePath, clock: Callable[[], float]) -> None:
@@ -47,11 +49,11 @@ class Daemon:
         self._clock = clock
         self._faulted: set[str] = set()
         self._deleted: set[str] = set()
-        self._left_out: set[str] = set()  # paths that appeared with another size than their map
+        self._left_out: set[str] = set()  # paths that appeared with a different size than their map
         self._held: set[str] = set()
         self._unwritten: dict[str, None] = {}
         self._minors: set[int] = set()
-        self._names: dict[str, str] = {}  # the kernel's: WWID by name
+        self._names: dict[str, str] = {}  # the kernel's map names, each with its WWID
         self._missing_checkers: set[str] = set()
         self._removed: set[str] = set()
         self._finds_removed = False
@@ -72,7 +74,7 @@ class Daemon:
 
     @property
     def release(self) -> Release:
-        """Whose habits it has."""
+        """The multipath-tools release whose quirks are simulated."""
         return self._lun_file.release
 
     @property
@@ -81,17 +83,17 @@ class Daemon:
         return tuple({id(p.lun): p.lun for p in self.paths.values()}.values())
 
     def find_map(self, name: str) -> Map | None:
-        """A map by its name or its dm device, not by its WWID."""
+        """Find a map by its name or its dm device, but not by its WWID."""
         return next((m for m in self.maps.values() if name in (m.name, f"dm-{m.minor}")), None)
 
     def find_path(self, name: str) -> Path | None:
-        """A path by its device name or number."""
+        """Find a path by its device name or number."""
         return self.paths.get(name) or next((p for p in self.paths.values() if p.spec.dev_t == name), None)
 
     # Time and the LUN file
 
     def refresh(self) -> None:
-        """Take up a rewritten LUN file and expired timers; called before every command."""
+        """Process changes to the LUN file and expired timers. This is called before every command."""
         for m in self.maps.values():
             transitions.advance(m, self.now)
         if self._unwritten:
@@ -103,7 +105,7 @@ class Daemon:
             log.warning("%s; the last good content stays in force", error.message)
 
     def _rescan(self) -> None:
-        """Play the hot-plug events and checker results that lie between the paths as they were and the file as it is."""
+        """Simulate the hot-plug events and checker results that lead from the current paths to those in the file."""
         self._note_open_maps()
         self._note_removed_maps()
         visible = self._visible()
@@ -126,25 +128,25 @@ class Daemon:
         self._plug({dev: pair for dev, pair in visible.items() if dev not in self.paths and dev not in self._left_out})
 
     def _visible(self) -> Visible:
-        """The paths that discovery would find now, in its order: present, not deleted by hand, not blacklisted."""
-        found = [
+        """Return the paths that discovery would find, in its order: present, not deleted by command, and not blacklisted."""
+        discovered = [
             (path.hcil, path.dev, lun, path)
             for lun in self._lun_file.luns
             for path in lun.paths
             if path.dev not in self._deleted and not self.config.blacklisted(lun, path)
         ]
-        return {dev: (lun, path) for _, dev, lun, path in sorted(found, key=lambda f: f[:2])}
+        return {dev: (lun, path) for _, dev, lun, path in sorted(discovered, key=lambda f: f[:2])}
 
     def _members(self, m: Map) -> list[Path]:
         return [p for p in self.paths.values() if p.map is m]
 
     def _note_open_maps(self) -> None:
-        """Remember which WWIDs are in use; one that left the file keeps what was last said of it."""
+        """Record which WWIDs are in use. A WWID that was removed from the file keeps its last state."""
         self._held.difference_update(lun.wwid for lun in self._lun_file.luns)
         self._held.update(lun.wwid for lun in self._lun_file.luns if lun.open)
 
     def _note_removed_maps(self) -> None:
-        """Somebody removed a map behind the daemon's back: it finds out when it is asked for all."""
+        """Remove the maps that the file newly marks as removed. The daemon notices this when it next lists all maps."""
         removed = {lun.wwid for lun in self._lun_file.luns if lun.removed}
         for wwid in removed - self._removed:
             if wwid in self.maps:
@@ -153,14 +155,14 @@ class Daemon:
         self._removed = removed
 
     def finds_removed(self) -> bool:
-        """Whether a map that the daemon knew turns out to be gone; said once."""
-        found, self._finds_removed = self._finds_removed, False
-        return found
+        """Return whether a map was removed outside the daemon since the previous call."""
+        was_removed, self._finds_removed = self._finds_removed, False
+        return was_removed
 
-    # Paths that change, come and go
+    # Path changes and hot-plug events
 
     def _notice(self, paths: Iterable[Path]) -> None:
-        """Let the checker see the present state of some paths, and kernel and daemon react map by map."""
+        """Run the checker on the given paths, then let the kernel and the daemon react for each affected map."""
         if not self.config.checks_paths:
             return
         touched: dict[str, tuple[Map, list[Path]]] = {}
@@ -187,22 +189,22 @@ class Daemon:
         return PathState.FAULTY if spec.dev in self._faulted else spec.state
 
     def _unplug(self, path: Path) -> None:
-        """A path device is gone. The last one takes an unused map with it; a map in use stays without groups."""
+        """Remove a path device. An unused map is removed with its last path. A map in use remains without groups."""
         del self.paths[path.spec.dev]
         m = path.map
         if m is None:
             return
         path.map = None
-        left = self._members(m)
-        if not left and m.wwid not in self._held:
+        remaining = self._members(m)
+        if not remaining and m.wwid not in self._held:
             self._remove(m)
             return
-        transitions.load(m, left)
-        if left and path.usable:
+        transitions.load(m, remaining)
+        if remaining and path.usable:
             transitions.lost_path(m, self.now, self.config.polling_interval)
 
     def _plug(self, new: Visible) -> None:
-        """Path devices appeared: they join their maps, and LUNs that may become maps do."""
+        """Add new path devices to their maps, and create maps for the LUNs that qualify."""
         arrivals: dict[str, list[Path]] = {}
         for dev, (lun, spec) in new.items():
             path = Path(lun, spec, self._state(spec))
@@ -219,6 +221,7 @@ class Daemon:
             self._join(wwid, paths, allowed)
 
     def _join(self, wwid: str, paths: list[Path], allowed: frozenset[str]) -> None:
+        """Add paths to the WWID's map, or create the map if the LUN qualifies."""
         m = self.maps.get(wwid)
         if m is not None:
             for path in paths:
@@ -237,11 +240,11 @@ class Daemon:
     # Configuration
 
     def request_reconfigure(self) -> None:
-        """Note that a pass is due. Requests that come before it runs are served by the same pass."""
+        """Request a reconfigure pass. All requests that arrive before it runs share that pass."""
         self.reconfiguring = True
 
     def configure(self) -> None:
-        """One pass: read all files, discover all paths, then create, change and remove maps; statistics start again."""
+        """Run a reconfigure pass: read all files, discover all paths, then create, update and remove maps. Statistics are reset."""
         self.refresh()
         self.reconfiguring = False
         self.config = self._read_config()
@@ -279,13 +282,13 @@ class Daemon:
                 files.append(conf_parser.parse(file.read_bytes(), str(file)))
             except OSError as error:
                 log.warning("%s: %s", file, error.strerror)
-        config, complaints = without_duplicate_aliases(build(files))
-        for line in (*config.warnings, *complaints):
+        config, alias_errors = without_duplicate_aliases(build(files))
+        for line in (*config.warnings, *alias_errors):
             log.warning("%s", line)
         return config
 
     def _rediscover(self) -> None:
-        """Make the list of paths anew in the order of discovery; the kernel's tables keep the paths that are still there."""
+        """Rebuild the path list in discovery order. The kernel's tables keep the paths that still exist."""
         old, self.paths = self.paths, {}
         self._left_out.clear()
         for dev, (lun, spec) in self._visible().items():
@@ -297,7 +300,7 @@ class Daemon:
                 path.state = self._state(spec)
             self.paths[dev] = path
         for m in self.maps.values():
-            m.groups = [Group(kept) for g in m.groups if (kept := [p for p in g.paths if p.spec.dev in self.paths])]
+            m.groups = [Group(remaining) for g in m.groups if (remaining := [p for p in g.paths if p.spec.dev in self.paths])]
             m.active = min(m.active, max(0, len(m.groups) - 1))
             m.counters = Counters()
             m.action = ""
@@ -314,7 +317,7 @@ class Daemon:
             log.warning("Checker '%s' not found", options.checker)
 
     def _create(self, wwid: str, paths: list[Path], names: Mapping[str, str]) -> Map | None:
-        """Make a new map; nothing if device-mapper would refuse its name or its table. `names` were in use before this pass."""
+        """Create a map, or return None if device-mapper would refuse its name or table. `names` were in use before this pass."""
         lun = paths[0].lun
         options = self.config.for_map(lun)
         name = self._wanted_name(lun)
@@ -335,7 +338,7 @@ class Daemon:
         return m
 
     def _change(self, m: Map, paths: list[Path], names: Mapping[str, str]) -> Map | None:
-        """Bring an existing map in line: rename and reload as needed; nothing if that was refused, so that the map is to go."""
+        """Rename and reload an existing map as needed. Return None if that is refused, in which case the map is to be removed."""
         size = common_sectors(paths)
         if size is None:
             log.warning("%s: paths of different sizes, removing map", m.wwid)
@@ -364,10 +367,10 @@ class Daemon:
         queue = m.queueing if m.retry == "undef" else m.retry == "queue" or m.retry.isdigit()
         if self.release.loads_dead_maps and not m.usable:
             queue = queue and m.retry != "undef"
-        blind = self.release.forgets_alua and "alua" in m.hwhandler and not m.usable
-        if blind or m.shape() != m.table or queue != m.queueing:
+        without_alua = self.release.forgets_alua and "alua" in m.hwhandler and not m.usable
+        if without_alua or m.shape() != m.table or queue != m.queueing:
             m.queueing = queue
-            transitions.load(m, paths, blind=blind)
+            transitions.load(m, paths, blind=without_alua)
         else:
             transitions.use_best_group(m)
             m.counters.map_loads += renamed
@@ -394,7 +397,7 @@ class Daemon:
         return lun.wwid
 
     def _wanted(self, wwid: str, paths: list[Path], allowed: frozenset[str]) -> bool:
-        """Whether a LUN becomes a map: by the allow-list alone under `strict`, else also by itself."""
+        """Return whether a LUN qualifies for a map. With `find_multipaths strict`, only the allow-list decides."""
         mode = self.config.find_multipaths
         return mode in ("off", "greedy") or wwid in allowed or (mode in ("on", "smart") and len(paths) > 1)
 
@@ -402,12 +405,12 @@ class Daemon:
         return allow_list.read(self._etc / "wwids") | self._unwritten.keys()
 
     def _remember(self, wwids: Iterable[str]) -> None:
-        """Write the WWIDs of maps to the allow-list; while another process holds its lock they wait for the next command."""
+        """Add WWIDs to the allow-list. If another process holds its lock, the write is retried at the next command."""
         self._unwritten.update(dict.fromkeys(wwids))
         if self._unwritten and allow_list.append(self._etc / "wwids", self._unwritten):
             self._unwritten.clear()
 
-    # Commands; a False is the daemon's `fail`
+    # Commands. A result of False becomes the reply `fail`.
 
     def fail_path(self, name: str) -> bool:
         path = self.find_path(name)
@@ -432,16 +435,16 @@ class Daemon:
             self._unplug(path)
 
     def add_path(self, dev: str) -> str:
-        """Find a path device again; the reply is the daemon's own word."""
-        known = next(((lun, p) for lun in self._lun_file.luns for p in lun.paths if p.dev == dev), None)
-        if known is None:
+        """Add a path device again, and return the daemon's reply text."""
+        specs = next(((lun, p) for lun in self._lun_file.luns for p in lun.paths if p.dev == dev), None)
+        if specs is None:
             return "fail"
-        if self.config.blacklisted(*known):
+        if self.config.blacklisted(*specs):
             return "blacklisted"
         self._deleted.discard(dev)
         path = self.paths.get(dev)
         if path is None:
-            self._plug({dev: known})
+            self._plug({dev: specs})
         elif path.map is None:
             self._join(path.lun.wwid, [path], self._allowed())
         return "fail" if dev in self._left_out else "ok"
@@ -461,7 +464,7 @@ class Daemon:
         return True
 
     def reload_map(self, name: str) -> bool:
-        """Make the table of one map anew, with all that is configured for it now."""
+        """Reload the table of one map with the options that are currently configured for it."""
         m = self.find_map(name)
         if m is None or not m.groups:
             return False
@@ -491,7 +494,7 @@ class Daemon:
         return self.config.for_map(replace(lun, wwid="") if m.rejected else lun)
 
     def set_queueing(self, name: str | None, *, enabled: bool) -> bool:
-        """Switch queueing of one map or of all: off by hand, or back to what the configuration says."""
+        """Disable queueing, or restore it to the configured setting, for one map or, if `name` is None, for all maps."""
         chosen = list(self.maps.values()) if name is None else [m for m in (self.find_map(name),) if m]
         for m in chosen:
             if enabled:
@@ -504,7 +507,7 @@ class Daemon:
 
 
 def config_files(etc_dir: FilePath) -> list[FilePath]:
-    """The files that are configuration, in reading order: `multipath.conf`, then `conf.d` by name in byte order, hidden ones too."""
+    """Return the configuration files in reading order: `multipath.conf`, then `conf.d` in byte order, including hidden files."""
     main = etc_dir / "multipath.conf"
     try:
         dropins = sorted((f for f in (etc_dir / "conf.d").iterdir() if f.name.endswith(".conf")), key=os.fsencode)

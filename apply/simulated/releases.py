@@ -1,4 +1,4 @@
-"""What the releases of multipath-tools do differently, as far as a client notices."""
+"""The differences between multipath-tools releases that a client can observe."""
 
 from dataclasses import dataclass
 
@@ -7,7 +7,7 @@ _DATES = {(0, 9, 4): "12/19, 2022", (0, 11, 1): "01/24, 2025"}
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """One release. Without a number it is 0.9.4 with none of the habits below, which most tests are not about."""
+    """One release. Without a number, it is 0.9.4 with none of the quirks below, because most tests are not about them."""
 
     number: tuple[int, int, int] | None = None
 
@@ -19,35 +19,35 @@ class Release:
 
     @property
     def tells_revision(self) -> bool:
-        """The vendor and product of a path are followed by its revision."""
+        """Whether a path's vendor and product are followed by its revision."""
         return self.number is not None and self.number >= (0, 9, 9)
 
     @property
     def only_renames(self) -> bool:
-        """A map that `reconfigure` renames keeps its table until the next one."""
+        """Whether a map that `reconfigure` renames keeps its table until the next `reconfigure`."""
         return self.number is not None and self.number <= (0, 9, 4)
 
     @property
     def loads_dead_maps(self) -> bool:
-        """`reconfigure` makes the table of a map anew that has no usable path: with the queueing that is configured, and no other."""
+        """Whether `reconfigure` reloads a map that has no usable path, so that it queues only if that is configured."""
         return self.number is not None
 
     @property
     def forgets_alua(self) -> bool:
-        """The table that such a map gets has no hardware handler and a group for each path: nobody tells that the array has ALUA."""
+        """Whether such a reload loses ALUA detection. The table then has no hardware handler and one group per path."""
         return self.number is not None and self.number >= (0, 9, 6)
 
     @property
     def denies_added_alias(self) -> bool:
-        """`add map WWID` answers `fail` for a map with an alias, although it creates the map."""
+        """Whether `add map WWID` replies `fail` for a map with an alias, although it creates the map."""
         return self.number is not None and self.number <= (0, 9, 4)
 
     @property
     def forgets_marginal(self) -> bool:
-        """`reconfigure` puts marginal paths back into use."""
+        """Whether `reconfigure` puts marginal paths back into use."""
         return self.number is not None
 
     @property
     def sets_failed_apart(self) -> bool:
-        """A table that is built while a path has failed gives it a group of its own, in which it stays when it is back."""
+        """Whether a table that is built while a path is failed gives it a separate group, where it stays after it recovers."""
         return self.number is not None

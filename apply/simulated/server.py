@@ -1,7 +1,8 @@
-"""The socket of the simulated daemon: its wire protocol, its limits, and the life of the process's socket and program files.
+"""The simulated daemon's socket server: wire protocol, limits, and creation and cleanup of the socket and program files.
 
-A frame is a native size_t, the length of the text including its closing NUL, and the text; a reply is framed alike. A connection may carry
-any number of commands. A bad length closes it in silence; an unfinished request is answered with `timeout` after four seconds.
+Requests and replies use the same framing: a native size_t with the length of the text, including its final NUL, followed by the
+text. A connection can carry any number of commands. An invalid length closes the connection without a reply. An incomplete request
+gets the reply `timeout` after four seconds.
 """
 
 import asyncio
@@ -21,9 +22,9 @@ from store.errors import UnavailableError
 
 MAX_COMMAND_BYTES = 512
 REQUEST_SECONDS = 4.0
-"""How long a request may take to arrive after its first byte, and a reply to be taken."""
+"""The timeout for receiving a request after its first byte, and for the client to read a reply."""
 RECONFIGURE_SECONDS = 0.005
-"""How long after its request a reconfigure pass runs, so that quick requests share one and a client can see that it is asynchronous."""
+"""The delay before a reconfigure pass. It lets rapid requests share one pass, and lets clients observe that the pass is asynchronous."""
 
 PROGRAM = "#!/bin/sh\n# Stand-in for multipathd, made by `pathmesh simulate-host`; it is removed when that stops.\nexit 1\n"
 
@@ -36,7 +37,7 @@ PeerUid = Callable[[sockets.socket], int]
 
 
 def peer_uid(connection: sockets.socket) -> int:
-    """The user at the other end, by the kernel's word (unix(7), SO_PEERCRED)."""
+    """Return the peer's user ID as the kernel reports it (unix(7), SO_PEERCRED)."""
     raw = connection.getsockopt(sockets.SOL_SOCKET, sockets.SO_PEERCRED, _CREDENTIALS.size)
     _, uid, _ = _CREDENTIALS.unpack(raw)
     return int(uid)
@@ -52,13 +53,14 @@ async def serve(
     clock: Callable[[], float] | None = None,
     uid_of: PeerUid = peer_uid,
 ) -> None:
-    """Run the stand-in until cancelled.
+    """Run the simulated daemon until cancelled.
 
-    `socket` is a path, or an abstract name after `@`; `program` is the file whose presence says that multipath-tools are installed: made at
-    the start, removed at a clean stop, as the socket file is. `ready` is called once connections are accepted. `clock` gives seconds for
-    countdowns (default: the loop's).
+    `socket` is a path, or an abstract name with the prefix `@`. `program` is the file whose presence indicates that multipath-tools
+    is installed. Like the socket file, it is created at startup and removed on a clean stop. `ready` is called once connections are
+    accepted. `clock` returns seconds for countdowns and defaults to the event loop's clock.
 
-    Raises `UsageError` for a bad LUN file, and `UnavailableError` for a socket in use or a directory or program file that cannot be used.
+    Raises `UsageError` for an invalid LUN file. Raises `UnavailableError` if the socket is in use, or if the directory or the
+    program file is unusable.
     """
     loop = asyncio.get_running_loop()
     daemon = Daemon(etc_dir, luns, clock or loop.time)
@@ -109,13 +111,13 @@ class _Host:
 
     async def _converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            # The user that the stand-in runs as is the root of its host: no demo or test needs the machine's own.
+            # The user that runs the simulator counts as root, so that demos and tests do not need real root privileges.
             root = self._uid_of(writer.get_extra_info("socket")) in (0, os.geteuid())
             while (command := await self._request(reader, writer)) is not None:
                 reply = answer(self._daemon, command, root=root)
                 self._schedule()
                 await self._reply(writer, reply)
-        except OSError:  # the peer is gone, or does not take its reply
+        except OSError:  # the peer has disconnected, or is not reading its reply
             writer.transport.abort()
         except asyncio.CancelledError:
             writer.transport.abort()
@@ -126,7 +128,7 @@ class _Host:
                 await writer.wait_closed()
 
     async def _request(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> str | None:
-        """The next command; nothing at the end of the connection or after a request that the daemon would not take."""
+        """Read the next command. Return None at the end of the connection or after an invalid request."""
         first = await reader.read(1)
         if not first:
             return None
@@ -162,7 +164,7 @@ class _Host:
 
 
 def _listen(address: str) -> sockets.socket:
-    """A listening socket; a socket file that nobody serves any more is replaced."""
+    """Return a listening socket. A stale socket file is replaced."""
     name = f"\0{address[1:]}" if address.startswith("@") else address
     listener = sockets.socket(sockets.AF_UNIX, sockets.SOCK_STREAM)
     try:
@@ -170,7 +172,7 @@ def _listen(address: str) -> sockets.socket:
             _clear_stale(address)
         listener.bind(name)
         if not address.startswith("@"):
-            # Anybody may connect, as to the daemon's own abstract socket; commands check the peer.
+            # Any user may connect, as with the real daemon's abstract socket. Permissions are checked per command.
             Path(address).chmod(0o666)
         listener.listen(128)
     except UnavailableError:
@@ -211,7 +213,7 @@ def _close(listener: sockets.socket, address: str) -> None:
 
 
 def _make_program(program: Path | None) -> None:
-    """Write the stand-in program; a file that is not one of ours is left alone."""
+    """Write the placeholder program. An existing file with other content is left unchanged and raises UnavailableError."""
     if program is None:
         return
     try:

@@ -1,4 +1,4 @@
-"""What becomes of one map when its table is loaded, its paths fail or return, or time passes: the kernel's part and the daemon's."""
+"""State transitions of one simulated map, in the kernel and the daemon: table loads, path failure and recovery, and timers."""
 
 from collections.abc import Collection
 
@@ -6,7 +6,7 @@ from apply.simulated.maps import Group, Map, Path, Recovery, group_paths
 
 
 def adopt(m: Map, groups: list[Group]) -> None:
-    """Make these the map's groups; a path belongs to one map."""
+    """Replace the map's groups, and update each path's reference to its map."""
     for path in m.paths:
         path.map = None
     m.groups = groups
@@ -17,9 +17,9 @@ def adopt(m: Map, groups: list[Group]) -> None:
 
 
 def load(m: Map, paths: list[Path], *, blind: bool = False) -> None:
-    """Load a table with these paths: the kernel's fault counts start again and it uses the best group.
+    """Load a table with these paths. The kernel resets its failure counts and uses the best group.
 
-    `blind`: nothing is known of the array, so each path has a group of its own, and there is no hardware handler.
+    With `without_alua`, the array type is unknown, so each path gets its own group and there is no hardware handler.
     """
     adopt(m, group_paths("failover" if blind else m.options.policy, paths, failed_apart=m.sets_failed_apart))
     if blind:
@@ -32,13 +32,13 @@ def load(m: Map, paths: list[Path], *, blind: bool = False) -> None:
 
 
 def use_best_group(m: Map) -> None:
-    """Point the kernel at the group that the daemon holds best."""
+    """Make the kernel use the group that the daemon ranks highest."""
     m.active = m.best()
     _leave_dead_group(m)
 
 
 def lost_path(m: Map, now: float, check_seconds: int) -> None:
-    """A path stopped being usable. Without any, the map queues for a bounded time if it is told to."""
+    """Handle a path that became unusable. If no usable path is left, the map queues for a limited time if so configured."""
     if m.usable:
         return
     _enter_recovery(m, now, check_seconds)
@@ -47,7 +47,7 @@ def lost_path(m: Map, now: float, check_seconds: int) -> None:
 
 
 def regained_path(m: Map, now: float) -> None:
-    """A map has a usable path again: queueing is armed anew."""
+    """Handle a path that became usable again. This ends recovery mode and re-enables queueing."""
     if m.recovery:
         count_queueing(m, now)
         m.recovery = None
@@ -55,7 +55,7 @@ def regained_path(m: Map, now: float) -> None:
 
 
 def settle(m: Map, recovered: Collection[Path], now: float) -> None:
-    """The kernel leaves a dead group when another one lives; the daemon then fails back if it is told to."""
+    """Fail over from a dead group to a live one, as the kernel does. Then fail back if so configured, as the daemon does."""
     if not m.groups:
         return
     _leave_dead_group(m)
@@ -70,7 +70,7 @@ def settle(m: Map, recovered: Collection[Path], now: float) -> None:
 
 
 def switch_group(m: Map) -> None:
-    """Use the best group."""
+    """Switch to the best group and count the switch."""
     best = m.best()
     if best != m.active:
         m.active = best
@@ -78,7 +78,7 @@ def switch_group(m: Map) -> None:
 
 
 def apply_retry(m: Map, now: float, check_seconds: int) -> None:
-    """Bring the kernel's queueing flag in line with `no_path_retry`; unset leaves it as it is."""
+    """Set the kernel's queueing flag according to `no_path_retry`. If that option is unset, the flag is not changed."""
     if not m.retry.isdigit():
         m.recovery = None
         if m.retry != "undef":
@@ -91,7 +91,7 @@ def apply_retry(m: Map, now: float, check_seconds: int) -> None:
 
 
 def disable_queueing(m: Map, now: float) -> None:
-    """Queueing is off by hand, whatever the configuration says."""
+    """Disable queueing by command, regardless of the configuration."""
     count_queueing(m, now)
     m.recovery = None
     m.queueing_disabled = True
@@ -99,7 +99,7 @@ def disable_queueing(m: Map, now: float) -> None:
 
 
 def advance(m: Map, now: float) -> None:
-    """Let time pass."""
+    """Advance the map's queueing and failback timers to `now`."""
     count_queueing(m, now)
     if m.failback_due is not None and m.failback_due <= now:
         m.failback_due = None
@@ -107,7 +107,7 @@ def advance(m: Map, now: float) -> None:
 
 
 def count_queueing(m: Map, now: float) -> None:
-    """Add the seconds that a map has queued since the last call; at the last tick the kernel stops queueing."""
+    """Count the seconds that the map has queued since the previous call. The kernel stops queueing at the last tick."""
     recovery = m.recovery
     if recovery is None or recovery.expired:
         return
@@ -127,6 +127,6 @@ def _leave_dead_group(m: Map) -> None:
 
 def _enter_recovery(m: Map, now: float, check_seconds: int) -> None:
     if m.recovery is None and m.retry.isdigit():
-        # One tick more than the retries take: the first may pass before the first retry.
+        # Add one tick, because the first tick may pass before the first retry.
         m.recovery = Recovery(now, int(m.retry) * check_seconds + 1)
         m.counters.queueing_timeouts += 1
