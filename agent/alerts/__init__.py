@@ -1,1 +1,1 @@
-"""Calling for help by mail, webhook and program. Only an agent whose settings name a destination imports it."""
+"""Alert delivery by mail, webhook and program. The agent imports this package only if its settings specify a destination."""

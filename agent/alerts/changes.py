@@ -1,4 +1,4 @@
-"""The comparison of the current problems with those in the last alert: what is worse, and what is better. Pure."""
+"""Comparison of the current problems with those in the last alert, to find which got worse and which improved."""
 
 from collections.abc import Iterable, Mapping
 from enum import Enum, auto
@@ -35,23 +35,24 @@ class Change(Enum):
 
 def worsened(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
     """Return the current problems that are new, or worse than they were reported."""
-    usable = {each.place: each.paths.usable for each in reported.values() if each.paths is not None}
-    failed = {each.place for each in reported.values() if is_error(each)}
+    usable = {problem.place: problem.paths.usable for problem in reported.values() if problem.paths is not None}
+    places_with_errors = {problem.place for problem in reported.values() if is_error(problem)}
     return [
-        each
-        for name, each in current.items()
-        if (is_error(each) and each.place not in failed) or _is_worse(each, reported.get(name), usable.get(each.place))
+        problem
+        for problem_id, problem in current.items()
+        if (is_error(problem) and problem.place not in places_with_errors)
+        or _is_worse(problem, reported.get(problem_id), usable.get(problem.place))
     ]
 
 
-def _is_worse(trouble: Trouble, before: Trouble | None, usable_before: int | None) -> bool:
-    paths = trouble.paths
+def _is_worse(problem: Trouble, before: Trouble | None, usable_before: int | None) -> bool:
+    paths = problem.paths
     if before is None:
         regained_paths = paths is not None and usable_before is not None and paths.usable > usable_before
-        return not (regained_paths and trouble.finding.code in _PARTIAL_LOSS)
-    if (is_error(trouble) and not is_error(before)) or not trouble.namespaces <= before.namespaces:
+        return not (regained_paths and problem.finding.code in _PARTIAL_LOSS)
+    if (is_error(problem) and not is_error(before)) or not problem.namespaces <= before.namespaces:
         return True
-    if paths is None or before.paths is None or trouble.finding.code == FLAPPING:
+    if paths is None or before.paths is None or problem.finding.code == FLAPPING:
         return False
     lost_another = paths.usable == before.paths.usable and not set(paths.gone) <= set(before.paths.gone)
     return paths.usable < before.paths.usable or lost_another
@@ -59,27 +60,27 @@ def _is_worse(trouble: Trouble, before: Trouble | None, usable_before: int | Non
 
 def has_new_error(worse: Iterable[Trouble], reported: Mapping[TroubleId, Trouble]) -> bool:
     """Return whether one of the worsened problems is an error that was not reported as an error."""
-    return any(is_error(each) and not _is_same_error(each, reported.get(each.id)) for each in worse)
+    return any(is_error(problem) and not _is_same_error(problem, reported.get(problem.id)) for problem in worse)
 
 
-def _is_same_error(trouble: Trouble, before: Trouble | None) -> bool:
-    return before is not None and is_error(before) and trouble.namespaces <= before.namespaces
+def _is_same_error(problem: Trouble, before: Trouble | None) -> bool:
+    return before is not None and is_error(before) and problem.namespaces <= before.namespaces
 
 
 def improved(current: Mapping[TroubleId, Trouble], reported: Mapping[TroubleId, Trouble]) -> list[Trouble]:
     """Return the reported problems that have ended, or that are milder now."""
-    return [each for name, each in reported.items() if name not in current or is_milder(current[name], each)]
+    return [problem for problem_id, problem in reported.items() if problem_id not in current or is_milder(current[problem_id], problem)]
 
 
-def is_milder(trouble: Trouble, before: Trouble) -> bool:
+def is_milder(problem: Trouble, before: Trouble) -> bool:
     """Return whether the same problem has more usable paths than before, affects fewer namespaces, or is no longer an error."""
-    if trouble.namespaces < before.namespaces:
+    if problem.namespaces < before.namespaces:
         return True
-    if trouble.paths is not None and before.paths is not None and trouble.finding.code != FLAPPING:
-        return trouble.paths.usable > before.paths.usable
-    return is_error(before) and not is_error(trouble)
+    if problem.paths is not None and before.paths is not None and problem.finding.code != FLAPPING:
+        return problem.paths.usable > before.paths.usable
+    return is_error(before) and not is_error(problem)
 
 
-def is_error(trouble: Trouble) -> bool:
+def is_error(problem: Trouble) -> bool:
     """Return whether the diagnosis rates the problem as an error."""
-    return trouble.finding.severity is Severity.ERROR
+    return problem.finding.severity is Severity.ERROR

@@ -1,4 +1,7 @@
-"""What a node tells the others of its alerts, and keeps for its next start. It holds no URL, password or program's name. Pure."""
+"""The alert delivery state that a node gossips to its peers and stores across restarts.
+
+This state never contains a URL, a password or a program name.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated
@@ -9,18 +12,22 @@ from store.codes.entry import Code
 from store.health.detail import Detail
 
 DESTINATION = "alerts.destination"
-"""The kind of the cells with a `Report`, and of the records with a `Sent`; the id is the destination's."""
+"""The kind of the cells that contain a `DeliveryReport` and of the records that contain a `SentAlert`. Both are keyed by destination id."""
 AGENT = ("alerts.agent", "agent")
-"""Kind and id of the cell with `OwnFindings`."""
+"""The kind and id of the cell that contains `AgentFindings`."""
 
 Marks = Mapping[str, str]
-"""What is wrong, in short: by `NODE CODE`, a hash of what it is about."""
+"""A summary of a set of problems: maps each key (`NODE CODE`) to a hash of the problems under that key."""
 _Count = Annotated[int, msgspec.Meta(ge=0, le=2**53)]
 _Short = Annotated[str, msgspec.Meta(max_length=112, pattern="^[ -~]*$")]
 
 
 class Sent(Detail, frozen=True):
-    """The last message that a destination got: its number there, its sender, the sender's wall time, and what stood then."""
+    """The last alert that a destination received.
+
+    `number` is its sequence number at that destination, `by` the sending node and `at` the sender's wall time. `marks` are the
+    fingerprints of the problems at that time.
+    """
 
     number: _Count = 0
     by: _Short = ""
@@ -29,9 +36,10 @@ class Sent(Detail, frozen=True):
 
 
 class Report(Detail, frozen=True):
-    """One destination on one node. `failed` is 0 if its last try worked; else higher than that of all who failed before.
+    """One node's delivery state for one destination.
 
-    `cleared` says that the destination has accepted a message, from any node, since the failures up to that number.
+    `failed` is 0 if the node's last attempt succeeded. Otherwise it is a failure number, higher than that of every earlier failure
+    on any node. `cleared` means that the destination has accepted a message, from any node, since the failures up to that number.
     """
 
     sent: Sent = msgspec.field(default_factory=Sent)
@@ -40,13 +48,13 @@ class Report(Detail, frozen=True):
 
 
 class OwnFindings(Detail, frozen=True):
-    """What an agent alone knows of itself, so that it does not matter who sends."""
+    """The codes of problems that only the affected agent can detect. They are shared so that any node can send the alert."""
 
     codes: Sequence[Code] = []
 
 
 def decode_sent(record: bytes) -> Sent:
-    """A record; one that cannot be read says that nothing was sent."""
+    """Decode a stored record. An unreadable record is treated as if no alert had been sent."""
     try:
         return msgspec.json.decode(record, type=Sent)
     except (msgspec.DecodeError, UnicodeDecodeError):

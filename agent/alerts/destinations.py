@@ -1,6 +1,7 @@
-"""The three ways of sending: mail, webhook, program.
+"""Alert destinations: delivery by mail, by webhook and by running a program.
 
-Why a try failed goes to the log and to all nodes. So it is said in words of our own: those of a library or a server may quote a secret.
+The reason for a failed delivery is logged and gossiped to all nodes. This module therefore writes its own error messages, because
+those of a library or a server may quote a secret.
 """
 
 import asyncio
@@ -36,12 +37,17 @@ from store.errors import PathmeshError
 from store.text_decoding import InvalidText, read_text
 
 _ROUNDS = 50_000
-"""Of the hash by which nodes know that they mean the same destination: guessing a URL from it is to be dear."""
+"""PBKDF2 iterations for destination ids. Nodes compare ids to recognise a shared destination, and guessing a URL from one must be
+costly.
+"""
 _SECRET_BYTES = 8192
 
 
 class NotSent(Exception):
-    """A try failed. `why` may be shown to anybody; `said` are the other side's words, for the admin who asked for a test."""
+    """A failed delivery attempt.
+
+    `reason` is safe to show to anyone. `response` is the destination's own error text, shown only to the admin who requested a test.
+    """
 
     def __init__(self, why: str, said: str = "") -> None:
         super().__init__(why)
@@ -49,7 +55,11 @@ class NotSent(Exception):
 
 
 class Destination(NamedTuple):
-    """`id` is the same on all nodes that have it, `label` is for people; neither tells a secret. `send` raises NotSent."""
+    """A recipient of alerts.
+
+    `id` is the same on every node that has this destination, and `label` is for display. Neither reveals a secret. `send` raises
+    `DeliveryError`.
+    """
 
     id: str
     label: str
@@ -57,47 +67,48 @@ class Destination(NamedTuple):
 
 
 def destinations(settings: AlertsSettings, cluster: str, seconds: float) -> list[Destination]:
-    """All that the settings name; a try takes at most `seconds`."""
+    """Return all destinations that the settings specify. Each delivery attempt times out after `seconds`."""
 
-    def named(way: str, what: object) -> str:
-        return f"{way}-{hashlib.pbkdf2_hmac('sha256', str(what).encode(), f'alerts {cluster}'.encode(), _ROUNDS, 6).hex()}"
+    def make_id(method: str, address: object) -> str:
+        return f"{method}-{hashlib.pbkdf2_hmac('sha256', str(address).encode(), f'alerts {cluster}'.encode(), _ROUNDS, 6).hex()}"
 
-    found = [
-        Destination(named("mail", to.lower()), f"mail to {to}", _OnThread(partial(_mail, settings, to), seconds)) for to in settings.mail_to
+    configured = [
+        Destination(make_id("mail", to.lower()), f"mail to {to}", _OnThread(partial(_mail, settings, to), seconds))
+        for to in settings.mail_to
     ]
     if (webhook := settings.webhook) is not None:
-        found.append(Destination(named("webhook", _place(webhook)), "webhook", _OnThread(partial(_post, webhook), seconds)))
+        configured.append(Destination(make_id("webhook", _place(webhook)), "webhook", _OnThread(partial(_post, webhook), seconds)))
     if (program := settings.program) is not None:
-        found.append(Destination(named("program", program), "program", partial(_run, HostPrograms(), program, seconds)))
-    return found
+        configured.append(Destination(make_id("program", program), "program", partial(_run, HostPrograms(), program, seconds)))
+    return configured
 
 
 def _mail(settings: AlertsSettings, to: str, message: Message, seconds: float) -> None:
-    own_name = full_host_name()
-    sender = settings.mail_from or f"pathmesh@{own_name}"
-    domain = sender.partition("@")[2] or own_name
+    host_name = full_host_name()
+    sender = settings.mail_from or f"pathmesh@{host_name}"
+    domain = sender.partition("@")[2] or host_name
     mail = EmailMessage(SMTP)
     mail["From"], mail["To"], mail["Subject"] = sender, to, message["subject"]
     mail["Date"], mail["Message-ID"] = formatdate(localtime=True), make_msgid(domain=domain)
-    mail["Auto-Submitted"] = "auto-generated"  # RFC 3834: no absence notes in return
+    mail["Auto-Submitted"] = "auto-generated"  # RFC 3834: suppresses out-of-office replies
     mail.set_content(message["text"], cte="quoted-printable")
     host, _, port = settings.smtp.rpartition(":")
     connect = partial(smtplib.SMTP_SSL, context=ssl.create_default_context()) if settings.encryption == "tls" else smtplib.SMTP
     try:
-        with contextlib.closing(connect(host.strip("[]"), int(port), own_name, timeout=seconds)) as server:
+        with contextlib.closing(connect(host.strip("[]"), int(port), host_name, timeout=seconds)) as server:
             _log_in(server, settings)
             server.send_message(mail, sender, [to])
-            with contextlib.suppress(OSError):  # it has taken the mail
+            with contextlib.suppress(OSError):  # the server has already accepted the mail
                 server.quit()
-    except smtplib.SMTPAuthenticationError as fault:
-        raise NotSent(f"{settings.smtp} refused user or password ({fault.smtp_code})") from None
-    except smtplib.SMTPRecipientsRefused as fault:
-        code, words = fault.recipients[to]
-        raise NotSent(f"{settings.smtp} refused the recipient ({code})", _words(words)) from None
-    except smtplib.SMTPResponseException as fault:
-        raise NotSent(f"{settings.smtp} refused the mail ({fault.smtp_code})", _words(fault.smtp_error)) from None
-    except OSError as fault:
-        raise NotSent(f"{settings.smtp}: {_why(fault)}") from None
+    except smtplib.SMTPAuthenticationError as error:
+        raise NotSent(f"{settings.smtp} refused user or password ({error.smtp_code})") from None
+    except smtplib.SMTPRecipientsRefused as error:
+        code, reply = error.recipients[to]
+        raise NotSent(f"{settings.smtp} refused the recipient ({code})", _words(reply)) from None
+    except smtplib.SMTPResponseException as error:
+        raise NotSent(f"{settings.smtp} refused the mail ({error.smtp_code})", _words(error.smtp_error)) from None
+    except OSError as error:
+        raise NotSent(f"{settings.smtp}: {_why(error)}") from None
 
 
 def _log_in(server: smtplib.SMTP, settings: AlertsSettings) -> None:
@@ -128,11 +139,11 @@ def _url(webhook: str) -> SplitResult:
 
 
 def _place(webhook: str) -> str:
-    """The URL without user and password."""
+    """Return the webhook's URL without user name and password."""
     try:
         url = _url(webhook)
     except NotSent:
-        return webhook  # each try says what is wrong with the file
+        return webhook  # each delivery attempt reports the problem with the file
     return url._replace(netloc=url.netloc.rpartition("@")[2].lower()).geturl()
 
 
@@ -145,10 +156,10 @@ def _post(webhook: str, message: Message, seconds: float) -> None:
     try:
         with contextlib.closing(connect(url.hostname or "", url.port or connect.default_port, timeout=seconds)) as server:
             server.request("POST", (url.path or "/") + (f"?{url.query}" if url.query else ""), msgspec.json.encode(message), headers)
-            with server.getresponse() as answer:
-                status = answer.status
-    except (OSError, HTTPException) as fault:
-        raise NotSent(_why(fault)) from None
+            with server.getresponse() as response:
+                status = response.status
+    except (OSError, HTTPException) as error:
+        raise NotSent(_why(error)) from None
     if status // 100 != 2:
         raise NotSent(f"the server answered with status {status}" + ("; no redirect is followed" if status // 100 == 3 else ""))
 
@@ -156,33 +167,34 @@ def _post(webhook: str, message: Message, seconds: float) -> None:
 async def _run(programs: HostPrograms, program: Path, seconds: float, message: Message) -> None:
     try:
         output = await programs.feed(str(program), msgspec.json.encode(message) + b"\n", seconds=seconds)
-    except PathmeshError as fault:
-        words: dict[str, str] = {
+    except PathmeshError as error:
+        messages: dict[str, str] = {
             PROGRAM_MISSING: "alerts.program is not there, or not executable",
             PROGRAM_TIMEOUT: f"it did not end within {seconds:g} s",
             PROGRAM_STUCK: "an earlier one still hangs",
         }
-        raise NotSent(words.get(fault.code, "it cannot be started; does its first line name an interpreter?")) from None
+        raise NotSent(messages.get(error.code, "it cannot be started; does its first line name an interpreter?")) from None
     if output.status:
-        how = f"with status {output.status}" if output.status > 0 else f"by signal {-output.status}"
-        raise NotSent(f"it ended {how}", _words(output.stderr.strip()))
+        cause = f"with status {output.status}" if output.status > 0 else f"by signal {-output.status}"
+        raise NotSent(f"it ended {cause}", _words(output.stderr.strip()))
 
 
 def _secret(file: Path, setting: str) -> str:
-    """The first line of a file that is its owner's alone."""
+    """Return the first line of a secrets file. Raise `DeliveryError` unless it is a regular file that only its owner can access."""
     try:
         mode = file.stat().st_mode
         if not stat.S_ISREG(mode) or mode & 0o077:
             raise NotSent(f"the file of {setting} must be a plain one that only its owner may read: chmod 600")
         with file.open("rb") as content:
             return read_text(content.read(_SECRET_BYTES)).partition("\n")[0]
-    except OSError as fault:
-        raise NotSent(f"the file of {setting}: {_why(fault)}") from None
+    except OSError as error:
+        raise NotSent(f"the file of {setting}: {_why(error)}") from None
     except InvalidText:
         raise NotSent(f"the file of {setting} holds no text") from None
 
 
 def _why(fault: BaseException) -> str:
+    """Describe an error without quoting its message, which may contain a secret."""
     if isinstance(fault, ssl.SSLCertVerificationError):
         return "the server's certificate is not trusted here, has expired, or is for another name"
     if isinstance(fault, ssl.SSLError):
@@ -197,7 +209,10 @@ def _why(fault: BaseException) -> str:
 
 
 class _OnThread:
-    """Sends on a thread that the agent's end does not wait for, one at a time: a name service or a slow server keeps no time limit."""
+    """An async wrapper that runs a blocking delivery in a daemon thread, one attempt at a time.
+
+    DNS lookups and slow servers can exceed any socket timeout, so the agent does not wait for the thread at shutdown.
+    """
 
     def __init__(self, work: Callable[[Message, float], None], seconds: float) -> None:
         self._work = work
@@ -215,17 +230,17 @@ class _OnThread:
             outcome.set_result(NotSent("no thread can be started"))
         try:
             async with asyncio.timeout(self._seconds):
-                fault = await asyncio.wrap_future(outcome)
-        except TimeoutError as late:
-            fault = NotSent(_why(late))
-        if fault is not None:
-            raise fault
+                error = await asyncio.wrap_future(outcome)
+        except TimeoutError as timeout:
+            error = NotSent(_why(timeout))
+        if error is not None:
+            raise error
 
     def _try(self, message: Message) -> NotSent | None:
         try:
             self._work(message, self._seconds)
-        except NotSent as fault:
-            return fault
-        except Exception as fault:  # its traceback might show a secret
-            return NotSent(_why(fault))
+        except NotSent as error:
+            return error
+        except Exception as error:  # its traceback might show a secret
+            return NotSent(_why(error))
         return None

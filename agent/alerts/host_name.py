@@ -13,11 +13,11 @@ def full_host_name(seconds: float = LOOKUP_SECONDS) -> str:
     short = socket.gethostname()
     if "." in short:
         return short
-    found: list[str] = []
-    lookup = threading.Thread(target=lambda: found.append(_resolve(short)), name="host-name", daemon=True)
+    resolved: list[str] = []
+    lookup = threading.Thread(target=lambda: resolved.append(_resolve(short)), name="host-name", daemon=True)
     lookup.start()
     lookup.join(seconds)
-    return found[0] if found else short
+    return resolved[0] if resolved else short
 
 
 def _resolve(short: str) -> str:

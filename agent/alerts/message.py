@@ -1,4 +1,4 @@
-"""An alert in words and as JSON: the LUNs with the fewest usable paths first, and what to do. Pure."""
+"""Formatting of an alert as text and as JSON. The LUNs with the fewest usable paths come first, and each problem has a hint."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
@@ -25,11 +25,11 @@ _OPENINGS = {
 }
 
 Message = dict[str, Any]
-"""The document that webhook and program get (docs/alerts.md); a mail is its `subject` and `text`."""
+"""The JSON document that a webhook or a program receives (docs/alerts.md). A mail consists of its `subject` and `text`."""
 
 
 class Origin(NamedTuple):
-    """Who sends, whom it does not hear, and who is in maintenance. `name_of` gives a LUN's name for people."""
+    """The sender of an alert, the nodes that it cannot reach, and the nodes in maintenance. `name_of` returns a LUN's display name."""
 
     cluster: str
     node: str
@@ -39,45 +39,54 @@ class Origin(NamedTuple):
 
 
 def compose(due: Due, origin: Origin, wall: float) -> Message:
-    """The message."""
-    most = limit("alert_lines")
+    """Build the document for an alert that is due. `wall` is the wall-clock time of sending."""
+    max_lines = limit("alert_lines")
     luns, findings = _luns(due.troubles, origin), _findings(due.troubles, origin)
-    severities = {each.finding.severity for each in due.troubles}
+    severities = {severity.finding.severity for severity in due.troubles}
     message = {
         "schema": SCHEMA,
         "kind": due.occasion.value,
-        "severity": next((each.value for each in Severity if each in severities), "ok"),
+        "severity": next((severity.value for severity in Severity if severity in severities), "ok"),
         "cluster": origin.cluster,
         "node": origin.node,
         "time": iso(wall),
         "cut_off_from": list(origin.cut_off_from),
         "maintenance": list(origin.maintenance),
-        "luns": luns[:most],
-        "more_luns": len(luns[most:]),
-        "findings": findings[:most],
-        "more_findings": len(findings[most:]),
-        "passed": _findings(due.passed, origin)[:most],
+        "luns": luns[:max_lines],
+        "more_luns": len(luns[max_lines:]),
+        "findings": findings[:max_lines],
+        "more_findings": len(findings[max_lines:]),
+        "passed": _findings(due.passed, origin)[:max_lines],
     }
     subject = _printable(_subject(message, due, origin))[:_SUBJECT_CHARACTERS]
     return {**message, "subject": subject, "text": "".join(f"{_printable(line)}\n" for line in _lines(message, due))}
 
 
-def _urgency(trouble: Trouble) -> tuple[object, ...]:
-    found, paths = trouble.finding, trouble.paths
-    left = (PLENTY, PLENTY) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
-    return (left, found.severity is not Severity.ERROR, worst_first(found.code), found.ids, found.nodes)
+def _urgency(problem: Trouble) -> tuple[object, ...]:
+    finding, paths = problem.finding, problem.paths
+    paths_left = (PLENTY, PLENTY) if paths is None else (paths_rank(paths.state, paths.usable), paths.usable)
+    return (paths_left, finding.severity is not Severity.ERROR, worst_first(finding.code), finding.ids, finding.nodes)
 
 
-def _findings(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
-    found = in_brief((each.finding for each in sorted(troubles, key=_urgency)), origin.name_of)
-    return [each._replace(hint=each.hint or "Run `pathmesh doctor` for details").json() for each in found]
+def _findings(problems: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
+    findings = in_brief((finding.finding for finding in sorted(problems, key=_urgency)), origin.name_of)
+    return [finding._replace(hint=finding.hint or "Run `pathmesh doctor` for details").json() for finding in findings]
 
 
-def _luns(troubles: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
-    paths = {(each.finding.ids[0], each.node): each.paths for each in sorted(troubles, key=_urgency) if each.paths is not None}
+def _luns(problems: Iterable[Trouble], origin: Origin) -> list[dict[str, Any]]:
+    paths = {
+        (problem.finding.ids[0], problem.node): problem.paths for problem in sorted(problems, key=_urgency) if problem.paths is not None
+    }
     return [
-        {"wwid": wwid, "name": origin.name_of(wwid), "node": node, "usable": found.usable, "expected": found.expected, "gone": found.gone}
-        for (wwid, node), found in paths.items()
+        {
+            "wwid": wwid,
+            "name": origin.name_of(wwid),
+            "node": node,
+            "usable": summary.usable,
+            "expected": summary.expected,
+            "gone": summary.gone,
+        }
+        for (wwid, node), summary in paths.items()
     ]
 
 
@@ -91,14 +100,18 @@ def _subject(message: Message, due: Due, origin: Origin) -> str:
     return f"{head} {still}{message['severity'].upper()}: {_headline(due.troubles, message['severity'], origin)}"
 
 
-def _headline(troubles: Sequence[Trouble], severity: str, origin: Origin) -> str:
-    """Return the most urgent problem of this severity. "One path left" is said only of the LUNs and nodes of which it is true."""
-    worst = [each for each in troubles if each.finding.severity.value == severity]
-    on_last_path = [each for each in worst if each.paths is not None and is_last_path(each.paths.state, each.paths.usable)]
+def _headline(problems: Sequence[Trouble], severity: str, origin: Origin) -> str:
+    """Return the most urgent problem of this severity. "One path left" lists only the LUNs and nodes to which it applies."""
+    worst = [problem for problem in problems if problem.finding.severity.value == severity]
+    on_last_path = [problem for problem in worst if problem.paths is not None and is_last_path(problem.paths.state, problem.paths.usable)]
     last = bool(on_last_path) and min(worst, key=_urgency) in on_last_path
     first = _findings(on_last_path if last else worst, origin)[0]
     named = {(name, node) for name in first["ids"] or [""] for node in first["nodes"] or [""]}
-    rest = [each for each in troubles if each.finding.code != first["code"] or (next(iter(each.finding.ids), ""), each.node) not in named]
+    rest = [
+        problem
+        for problem in problems
+        if problem.finding.code != first["code"] or (next(iter(problem.finding.ids), ""), problem.node) not in named
+    ]
     others = len(_findings(rest, origin))
     return f"{f'{LAST_PATH}: ' if last else ''}{first['message']}{f' (and {others} more)' if others else ''}"
 
@@ -125,18 +138,18 @@ def _lines(message: Message, due: Due) -> Iterator[str]:
         yield f"  {lun['name']} on {lun['node']}: {lun['usable']}{expected}{gone}"
     if message["more_luns"]:
         yield f"  and {message['more_luns']} more"
-    for found in message["findings"]:
-        yield from ("", f"{found['severity']}: {found['message']} ({found['code']})", f"  What to do: {found['hint']}")
+    for finding in message["findings"]:
+        yield from ("", f"{finding['severity']}: {finding['message']} ({finding['code']})", f"  What to do: {finding['hint']}")
     if message["more_findings"]:
         yield from ("", f"and {message['more_findings']} more")
     if message["passed"]:
         yield from ("", "Meanwhile, and not seen any more (`pathmesh events` says when):")
-        yield from (f"  {found['message']}" for found in message["passed"])
+        yield from (f"  {finding['message']}" for finding in message["passed"])
     if message["maintenance"]:
         yield from ("", f"In maintenance, and not counted: {listed(message['maintenance'], _NAMED)}.")
     yield from ("", f"Sent by {message['node']} of cluster {message['cluster']} at {message['time']}. How it is now: `pathmesh status`.")
 
 
 def _printable(line: str) -> str:
-    """Words of other nodes and of arrays begin no line and no header."""
+    """Replace unprintable characters, so that text from peers or arrays cannot inject a line or a mail header."""
     return "".join(char if char.isprintable() else " " for char in line)

@@ -1,4 +1,4 @@
-"""The changes that one destination has not been alerted to yet, and for how long each kind of change has lasted. Pure.
+"""Changes that have not been reported to a destination yet, and how long each kind of change has lasted.
 
 Nodes share and store only hashes of the last alert, which show that something changed but not whether it got worse. So each node also keeps
 the reported problems in memory: its own alert as it was sent, and another node's alert as the problems that match its hashes. A problem
@@ -34,7 +34,7 @@ class Pending:
         self._unreported: dict[TroubleId, Trouble] = {}
         """The worst that each problem has been since the last alert, if that was worse than reported."""
         self._reported_flaps: dict[TroubleId, Trouble] = {}
-        """The problems of flapping LUNs that were reported as passed. The next flap of the same depth is no reason for an alert."""
+        """The problems of flapping LUNs that were reported as transient. Another flap of the same depth does not trigger an alert."""
         self._timers: dict[Hashable, float] = {}
 
     @property
@@ -42,43 +42,47 @@ class Pending:
         """Whether the last alert is known to have listed an error."""
         return any(map(is_error, self._reported.values()))
 
-    def sent(self, troubles: Iterable[Trouble] = (), passed: Iterable[Trouble] = ()) -> None:
-        """Start over after an alert. Of another node's alert the problems are not known."""
-        self._reported = {each.id: each for each in troubles}
-        self._reported_flaps |= {each.id: each for each in passed}
+    def sent(self, problems: Iterable[Trouble] = (), passed: Iterable[Trouble] = ()) -> None:
+        """Reset the state after an alert. If another node sent the alert, its problems are unknown and the arguments are empty."""
+        self._reported = {problem.id: problem for problem in problems}
+        self._reported_flaps |= {problem.id: problem for problem in passed}
         self._unreported, self._timers, self.change = {}, {}, None
 
-    def update(self, situation: Situation, last_marks: Marks, now: float, *, remember: bool) -> None:
-        """Compare the situation with the last alert. With `remember`, keep new problems in case they pass."""
-        marks = situation.marks(last_marks, situation.ripe)
-        keys = [key for key in situation.troubles if key in situation.ripe or key in last_marks]
-        self.current = {each.id: each for key in keys for each in situation.troubles[key]}
-        known = {key for key, _ in self._reported}
+    def update(self, snapshot: Situation, last_marks: Marks, now: float, *, remember: bool) -> None:
+        """Compare the snapshot with the last alert. With `remember`, record new problems so that they are reported even if they end."""
+        marks = snapshot.marks(last_marks, snapshot.ripe)
+        keys = [key for key in snapshot.troubles if key in snapshot.ripe or key in last_marks]
+        self.current = {problem.id: problem for key in keys for problem in snapshot.troubles[key]}
+        reported_keys = {key for key, _ in self._reported}
         for key in keys:
-            if key not in known and (last_marks.get(key) == situation.hashes[key] or (key not in last_marks and marks == last_marks)):
-                self._reported |= {each.id: each for each in situation.troubles[key]}
-                known.add(key)
-        frozen = {key for key in (*last_marks, *known) if situation.is_frozen(key)}
-        undecided = frozen - known if situation.settling else set()  # after a restart they may yet return to what was reported
-        current = {name: each for name, each in self.current.items() if name[0] not in undecided}
+            if key not in reported_keys and (
+                last_marks.get(key) == snapshot.hashes[key] or (key not in last_marks and marks == last_marks)
+            ):
+                self._reported |= {problem.id: problem for problem in snapshot.troubles[key]}
+                reported_keys.add(key)
+        frozen = {key for key in (*last_marks, *reported_keys) if snapshot.is_frozen(key)}
+        undecided = frozen - reported_keys if snapshot.settling else set()  # after a restart they may yet return to what was reported
+        current = {problem_id: problem for problem_id, problem in self.current.items() if problem_id[0] not in undecided}
         worse = worsened(current, self._reported)
-        better = improved(current, {name: each for name, each in self._reported.items() if name[0] not in frozen})
-        flapping = {each.place for each in self.current.values() if each.finding.code == FLAPPING}
-        self._track_passed(worse if remember else (), situation, flapping)
+        better = improved(current, {problem_id: problem for problem_id, problem in self._reported.items() if problem_id[0] not in frozen})
+        flapping = {problem.place for problem in self.current.values() if problem.finding.code == FLAPPING}
+        self._track_passed(worse if remember else (), snapshot, flapping)
 
-        lasting = [each for each in better if each.place not in flapping or is_error(each)]
-        ended_unseen = last_marks.keys() - marks.keys() - known
+        lasting = [problem for problem in better if problem.place not in flapping or is_error(problem)]
+        ended_unseen = last_marks.keys() - marks.keys() - reported_keys
         changes = {
             Change.NEW_ERROR: has_new_error(worse, self._reported),
             Change.WORSE: bool(worse or self.passed),
             Change.BETTER: bool(lasting or ended_unseen or (marks != last_marks and not better)),
             Change.BETTER_BUT_FLAPPING: bool(better),
         }
-        paths = {each.place: each.paths for each in current.values()} if lasting else {}
-        progress = frozenset((each.id, paths.get(each.place)) for each in lasting)
-        self._time([change for change, holds in changes.items() if holds], progress, now)
-        recovering = [each for each in self.current.values() if each.recovering and (each.place not in flapping or is_error(each))]
-        self.unconfirmed = all(each.recovering for each in worse) and bool(worse or recovering)
+        paths = {problem.place: problem.paths for problem in current.values()} if lasting else {}
+        progress = frozenset((problem.id, paths.get(problem.place)) for problem in lasting)
+        self._time([change for change, applies in changes.items() if applies], progress, now)
+        recovering = [
+            problem for problem in self.current.values() if problem.recovering and (problem.place not in flapping or is_error(problem))
+        ]
+        self.unconfirmed = all(problem.recovering for problem in worse) and bool(worse or recovering)
 
     def _time(self, changes: Sequence[Change], progress: Hashable, now: float) -> None:
         """Keep one timer for each kind of change. The timer of a recovery restarts whenever its `progress` changes."""
@@ -88,24 +92,26 @@ class Pending:
             self.oldest = now
         self.change, self.since = (changes[0], self._timers[timers[0]]) if changes else (None, now)
 
-    def _track_passed(self, worse: Iterable[Trouble], situation: Situation, flapping: Collection[Place]) -> None:
-        self._reported_flaps = {name: each for name, each in self._reported_flaps.items() if each.place in flapping}
-        for each in worse:
-            before = self._unreported.get(each.id) or self._reported_flaps.get(each.id)
-            if is_milder(before, each) if before is not None else len(self._unreported) < limit("alert_marks"):
-                self._unreported[each.id] = each
-        self._unreported = {name: each for name, each in self._unreported.items() if each.node not in situation.maintenance}
-        present = {each.id: each for key in {key for key, _ in self._unreported} for each in situation.troubles.get(key, ())}
+    def _track_passed(self, worse: Iterable[Trouble], snapshot: Situation, flapping: Collection[Place]) -> None:
+        self._reported_flaps = {problem_id: problem for problem_id, problem in self._reported_flaps.items() if problem.place in flapping}
+        for problem in worse:
+            before = self._unreported.get(problem.id) or self._reported_flaps.get(problem.id)
+            if is_milder(before, problem) if before is not None else len(self._unreported) < limit("alert_marks"):
+                self._unreported[problem.id] = problem
+        self._unreported = {
+            problem_id: problem for problem_id, problem in self._unreported.items() if problem.node not in snapshot.maintenance
+        }
+        present = {problem.id: problem for key in {key for key, _ in self._unreported} for problem in snapshot.troubles.get(key, ())}
         self.passed = [
-            each if name not in present else _as_dip(each)
-            for name, each in self._unreported.items()
-            if name not in present or is_milder(present[name], each)
+            problem if problem_id not in present else _as_dip(problem)
+            for problem_id, problem in self._unreported.items()
+            if problem_id not in present or is_milder(present[problem_id], problem)
         ]
 
 
-def _as_dip(trouble: Trouble) -> Trouble:
+def _as_dip(problem: Trouble) -> Trouble:
     """Describe a problem that persists, but was worse for a while."""
-    if trouble.paths is None:
-        return trouble
-    message = f"only {trouble.paths.usable} of {trouble.paths.expected} paths were usable"
-    return trouble._replace(finding=trouble.finding._replace(message=message))
+    if problem.paths is None:
+        return problem
+    message = f"only {problem.paths.usable} of {problem.paths.expected} paths were usable"
+    return problem._replace(finding=problem.finding._replace(message=message))

@@ -1,4 +1,8 @@
-"""Which findings are worth a message yet, and whose absence says nothing: a restart neither raises an alarm nor ends one. Pure."""
+"""Grace periods for alerts, which ensure that a restart neither raises nor resolves an alert.
+
+The tracker decides which problems have lasted long enough to report. It also identifies the nodes whose reports cannot yet show
+that a problem has ended. This module does no I/O.
+"""
 
 import hashlib
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -13,9 +17,9 @@ from store.health.matrix import CellState
 from store.limits import limit
 
 _OF_PATHS = frozenset({*MAPS.entries, IO_HANGS})
-"""No start of an agent brings these about."""
+"""Codes that an agent restart cannot cause."""
 _PASSING = frozenset({*UNKNOWN.entries, *DAEMON.entries, NOT_REPORTED, APPLY_BEHIND, RECONFIGURE_PENDING})
-"""A restart of an agent or of multipathd does."""
+"""Codes that a restart of the agent or of multipathd causes temporarily."""
 SILENT = "silent"
 _REST = " more"
 _UNLISTED = "unlisted"
@@ -28,7 +32,7 @@ TroubleId = tuple[str, tuple[str, ...]]
 
 
 class Paths(NamedTuple):
-    """The paths of one LUN on one node; `gone` are the identities of the failed and the missing ones, `state` is the cell's."""
+    """The paths of one LUN on one node. `gone` identifies the failed and the missing paths. `state` is the state of the cell."""
 
     usable: int
     expected: int
@@ -37,7 +41,7 @@ class Paths(NamedTuple):
 
 
 class Trouble(NamedTuple):
-    """A finding on one node, or on none. `of_agent`: the agent finds it of itself.
+    """A finding on a single node, or a cluster-wide finding. `from_agent` means that the agent reported it about itself.
 
     `recovering` means that the last poll found the LUN better, and the next poll has yet to confirm that.
     `namespaces` are the WWIDs of the affected namespaces, if the finding is about an NVMe subsystem.
@@ -51,12 +55,12 @@ class Trouble(NamedTuple):
 
     @property
     def node(self) -> str:
-        """Empty for what holds of the whole cluster."""
+        """The affected node, or an empty string for a cluster-wide problem."""
         return "".join(self.finding.nodes)
 
     @property
     def key(self) -> str:
-        """Its place among the marks. All ways of not being heard are one."""
+        """The problem's key in `Fingerprints`. All codes for an unreachable node share one key."""
         code = self.finding.code
         return f"{self.node} {SILENT if code.startswith('reporter-') else code[:40]}"
 
@@ -73,11 +77,13 @@ class Trouble(NamedTuple):
 
 @dataclass(frozen=True)
 class Situation:
-    """What is wrong at one moment, by key.
+    """The problems at one moment, grouped by key.
 
-    `ripe` is what is worth a message, `nearly` what goes with one: the nodes of a partition's other side do not fall silent in the same
-    second. Of the `unsure` nodes it is not known that a trouble is over. `well`: nothing is wrong, unknown or pending.
-    The problems of the nodes in `maintenance` are not counted, which does not mean that they are over.
+    `alertable` contains the keys that justify an alert. `nearly_alertable` contains the keys to include if an alert is sent anyway,
+    because the nodes across a partition do not all become unreachable in the same second.
+
+    For the `uncertain_nodes`, the absence of a problem does not prove that it has ended. The problems of the nodes in `maintenance`
+    are not counted, which does not mean that they have ended either. `all_clear` means that nothing is wrong, unknown or pending.
     """
 
     troubles: Mapping[str, Sequence[Trouble]]
@@ -90,20 +96,20 @@ class Situation:
 
     @property
     def settling(self) -> bool:
-        """Whether a node came or went a moment ago."""
+        """Whether a node appeared, restarted or became unreachable within the grace period."""
         return "" in self.unsure
 
     def marks(self, sent: Marks, new: Collection[str]) -> Marks:
-        """What stands for somebody who was told `sent`, and is now told the keys in `new` too."""
-        found = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
-        return _bounded(found | {key: mark for key, mark in sent.items() if self.is_frozen(key)})
+        """Return the current fingerprints for a recipient that last received `sent` and now also receives the keys in `new`."""
+        current = {key: mark for key, mark in self.hashes.items() if key in new or key in sent}
+        return _bounded(current | {key: mark for key, mark in sent.items() if self.is_frozen(key)})
 
     def marks_after(self, sent: Marks, listed: Collection[str]) -> Marks:
         """Return the marks to record for an alert that lists these keys and follows the alert `sent`."""
         return _bounded({key: _UNLISTED for key in sent if self.is_frozen(key)} | {key: self.hashes[key] for key in listed})
 
     def is_frozen(self, key: str) -> bool:
-        """Return whether a reported problem must be assumed unchanged, because its node's current report cannot tell."""
+        """Return whether a reported problem must be assumed unchanged, because its node's current report is inconclusive."""
         node, _, code = key.partition(" ")
         if key not in self.hashes:
             return key != _REST and (node in self.unsure or node in self.maintenance)
@@ -115,12 +121,13 @@ class Situation:
 
 
 def _bounded(marks: Marks) -> Marks:
-    ordered, most = sorted(marks.items()), limit("alert_marks")
-    return dict(ordered[:most]) | ({_REST: _hash(ordered[most:])} if ordered[most:] else {})
+    """Limit the number of fingerprints by combining the excess into a single hash."""
+    ordered, max_marks = sorted(marks.items()), limit("alert_marks")
+    return dict(ordered[:max_marks]) | ({_REST: _hash(ordered[max_marks:])} if ordered[max_marks:] else {})
 
 
 class Watch:
-    """Remembers since when each trouble stands, and each node is as it is. Times are seconds of a monotonic clock."""
+    """A record of when each problem began and when each node last changed state. Times are seconds of a monotonic clock."""
 
     def __init__(self, grace: float) -> None:
         self._grace = grace
@@ -128,38 +135,43 @@ class Watch:
         self._lives: dict[tuple[str, int | None], float] = {}
 
     def look(
-        self, found: Iterable[Trouble], lives: Mapping[str, int | None], now: float, *, healthy: bool, maintenance: Collection[str] = ()
+        self, problems: Iterable[Trouble], epochs: Mapping[str, int | None], now: float, *, healthy: bool, maintenance: Collection[str] = ()
     ) -> Situation:
-        """`lives` has the boot epoch of each node that counts, None while its LUNs are not known; `healthy` is the cluster's state."""
-        troubles: dict[str, list[Trouble]] = {}
-        for each in found:
-            troubles.setdefault(each.key, []).append(each)
-        self._since = {key: self._since.get(key, now) for key in troubles}
-        self._lives = {life: self._lives.get(life, now) for life in lives.items()}
+        """Record the current problems and return a snapshot.
+
+        `epochs` maps each counted node to its boot epoch, or to None while the state of its LUNs is unknown. `healthy` is the state
+        of the cluster.
+        """
+        by_key: dict[str, list[Trouble]] = {}
+        for problem in problems:
+            by_key.setdefault(problem.key, []).append(problem)
+        self._since = {key: self._since.get(key, now) for key in by_key}
+        self._lives = {epoch: self._lives.get(epoch, now) for epoch in epochs.items()}
         settling = {node for (node, _), since in self._lives.items() if now - since < self._grace}
         if settling:
-            settling.add("")  # what is said of the configuration goes by what the nodes see
+            settling.add("")  # cluster-wide findings about the configuration depend on the nodes' reports
 
         def lasted(seconds: float) -> frozenset[str]:
-            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _is_sure(troubles[key][0], settling))
+            return frozenset(key for key, since in self._since.items() if now - since >= seconds or _is_sure(by_key[key][0], settling))
 
-        hashes = {key: _hash(sorted({_essence(each) for each in alike})) for key, alike in troubles.items()}
-        unsure = frozenset(settling).union(node for node, life in lives.items() if life is None)
+        hashes = {key: _hash(sorted({_essence(problem) for problem in group})) for key, group in by_key.items()}
+        uncertain = frozenset(settling).union(node for node, epoch in epochs.items() if epoch is None)
         return Situation(
-            troubles, hashes, lasted(self._grace), lasted(self._grace / 2), unsure, healthy and not troubles, frozenset(maintenance)
+            by_key, hashes, lasted(self._grace), lasted(self._grace / 2), uncertain, healthy and not by_key, frozenset(maintenance)
         )
 
 
-def _is_sure(trouble: Trouble, settling: Collection[str]) -> bool:
-    code = trouble.finding.code
-    return code in _OF_PATHS or not (code in _PASSING or trouble.of_agent or trouble.node in settling)
+def _is_sure(problem: Trouble, settling: Collection[str]) -> bool:
+    """Return whether a problem needs no grace period, because a restart cannot have caused it."""
+    code = problem.finding.code
+    return code in _OF_PATHS or not (code in _PASSING or problem.of_agent or problem.node in settling)
 
 
-def _essence(trouble: Trouble) -> tuple[str, ...]:
-    """What makes it news if it changes. Not its words: they have times in them, and differ between versions."""
-    found, paths = trouble.finding, trouble.paths
-    usable = str(paths.usable) if paths is not None and found.code in _OF_PATHS and found.code != FLAPPING else ""
-    return (found.severity.value, usable, *found.ids, *sorted(trouble.namespaces))
+def _essence(problem: Trouble) -> tuple[str, ...]:
+    """Return the fields whose change justifies a new alert. The message is excluded: it contains times and differs between versions."""
+    finding, paths = problem.finding, problem.paths
+    usable = str(paths.usable) if paths is not None and finding.code in _OF_PATHS and finding.code != FLAPPING else ""
+    return (finding.severity.value, usable, *finding.ids, *sorted(problem.namespaces))
 
 
 def _hash(items: Iterable[tuple[str, ...]]) -> str:

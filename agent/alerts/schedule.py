@@ -1,6 +1,9 @@
-"""Who sends what to one destination, and when. Pure: `now` is in seconds of a monotonic clock.
+"""Sender election and rate limiting for the alerts to one destination.
 
-Every node with the destination in its settings keeps one of these, and all come to the same sender from the same reports.
+Every node that has the destination in its settings runs a `Schedule`. The nodes gossip their delivery reports, and each derives the
+same sender from them, so the election needs no messages of its own. A failed delivery passes the role to the next node.
+
+This module does no I/O. `now` is in seconds of a monotonic clock.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -19,9 +22,9 @@ from agent.alerts.problem_tracker import SILENT, Situation, Trouble
 from store.limits import limit
 
 RETRY_SECONDS = 30.0
-"""Between two tries, where every node's last one failed."""
+"""The time between delivery attempts when the last attempt of every node has failed."""
 MEETING_SECONDS = 5.0
-"""Nothing is sent for so long after the first word from a partition's other side: its nodes come back one by one."""
+"""How long alerts are suspended after the first report from across a healed partition, because those nodes return one by one."""
 CONFIRM_SECONDS = 2.0
 """How long a new problem waits for the other nodes' reports, so that a fault on all nodes is not blamed on the first to report it."""
 ERROR_GAP_SECONDS = 10.0
@@ -43,7 +46,7 @@ class Occasion(StrEnum):
 
 
 class Due(NamedTuple):
-    """A message that is to be sent now; `passed` is what came and went since the last.
+    """An alert that must be sent now. `transient` contains the problems that began and ended since the last alert.
 
     `improved` means that nothing is worse than in the last message.
     """
@@ -56,12 +59,15 @@ class Due(NamedTuple):
 
 
 def sender(reports: Mapping[str, Report]) -> str:
-    """The first by name whose last try worked; if there is none, the one that failed longest ago."""
+    """Return the first node by name whose last attempt succeeded or, if there is none, the node that failed longest ago."""
     return min(reports, key=lambda name: (reports[name].failed, name))
 
 
 class Schedule:
-    """One destination as the node `name` sees it. `gather` and `remind` are seconds after a message; `grace` is as in `Watch`."""
+    """The alert schedule of one destination on the node `name`.
+
+    `gather` is the minimum time between alerts and `remind` the time until a reminder, in seconds. `grace` is as in `ProblemTracker`.
+    """
 
     def __init__(self, name: str, gather: float, remind: float, grace: float = 30.0) -> None:
         self.report = Report()
@@ -71,10 +77,10 @@ class Schedule:
         self._sent_at = -inf
         self._met_at = -inf
         self._failed = 0
-        """The highest number of a failed try that was seen, at `_failed_at`."""
+        """The highest failure number seen so far. It was first seen at `_failed_at`."""
         self._failed_at = -inf
         self._earlier_failures = 0
-        """The highest number of a failed try that did not concern the message that is pending now."""
+        """The highest failure number that does not belong to the currently pending alert."""
         self._pending = Pending()
         self._delays = {
             Change.NEW_ERROR: CONFIRM_SECONDS,
@@ -85,7 +91,7 @@ class Schedule:
 
     @property
     def failing(self) -> bool:
-        """Whether this node's last try failed, and the destination is not known to have worked since."""
+        """Whether this node's last attempt failed, and the destination is not known to have accepted a message since."""
         return self.report.failed > (self.report.cleared or 0)
 
     @property
@@ -94,27 +100,27 @@ class Schedule:
         return self._pending.change is not None
 
     def learn(self, sent: Sent, age: float, now: float) -> None:
-        """Take note of a message that another node, or an earlier life of this one, sent `age` seconds ago."""
-        known = self.report.sent
-        if (sent.number, sent.by) > (known.number, known.by) and len(sent.marks) <= limit("alert_marks") + 1:
-            if f"{self._name} {SILENT}" in sent.marks:  # of the nodes that its sender did not hear, what this side has sent holds
-                ours = {key: mark for key, mark in known.marks.items() if f"{key.partition(' ')[0]} {SILENT}" in sent.marks}
-                marks = dict(islice({**sent.marks, **ours}.items(), limit("alert_marks") + 1))
+        """Merge an alert that another node, or an earlier incarnation of this node, sent `age` seconds ago."""
+        last = self.report.sent
+        if (sent.number, sent.by) > (last.number, last.by) and len(sent.marks) <= limit("alert_marks") + 1:
+            if f"{self._name} {SILENT}" in sent.marks:  # after a partition, keep this side's marks for the nodes the sender could not reach
+                local_marks = {key: mark for key, mark in last.marks.items() if f"{key.partition(' ')[0]} {SILENT}" in sent.marks}
+                marks = dict(islice({**sent.marks, **local_marks}.items(), limit("alert_marks") + 1))
                 sent, self._met_at = Sent(sent.number, sent.by, sent.at, marks), now
             self.report = replace(self.report, sent=sent)
             self._sent_at = max(self._sent_at, now - max(age, 0))
             self._pending.sent()
 
-    def due(self, situation: Situation, others: Mapping[str, Report], heard: Collection[str], now: float) -> Due | None:
-        """What this node has to send now. `others` are the reports of the other nodes that have this destination."""
-        everybody = {**others, self._name: self.report}
-        able = {name: report for name, report in everybody.items() if name in heard} or {self._name: self.report}
-        chosen, meeting = sender(able), now - self._met_at < MEETING_SECONDS
-        self._pending.update(situation, self.report.sent.marks, now, remember=not meeting)
-        self._note_failures(everybody.values(), now)
-        if chosen != self._name or meeting or (self.failing and now - self._failed_at < RETRY_SECONDS):
+    def due(self, snapshot: Situation, others: Mapping[str, Report], heard: Collection[str], now: float) -> Due | None:
+        """Return the alert that this node must send now, if any. `peer_reports` are those of the other nodes with this destination."""
+        reports = {**others, self._name: self.report}
+        candidates = {name: report for name, report in reports.items() if name in heard} or {self._name: self.report}
+        chosen, healing = sender(candidates), now - self._met_at < MEETING_SECONDS
+        self._pending.update(snapshot, self.report.sent.marks, now, remember=not healing)
+        self._note_failures(reports.values(), now)
+        if chosen != self._name or healing or (self.failing and now - self._failed_at < RETRY_SECONDS):
             return None
-        return self._message(situation, now)
+        return self._message(snapshot, now)
 
     def _note_failures(self, reports: Collection[Report], now: float) -> None:
         cleared = max(report.cleared or 0 for report in reports)
@@ -123,44 +129,44 @@ class Schedule:
             self._failed, self._failed_at = failed, now
         if not self.waiting:
             self._earlier_failures = self._failed
-            # The node takes its turn again, so that a fault of its own shows again. With a message pending, two nodes would send it.
+            # Become eligible as sender again, so that a local failure is detected again. With an alert pending, two nodes would send it.
             if self.report.failed and not self.failing:
                 self.report = replace(self.report, failed=0)
 
-    def _message(self, situation: Situation, now: float) -> Due | None:
+    def _message(self, snapshot: Situation, now: float) -> Due | None:
         last_marks, pending = self.report.sent.marks, self._pending
-        if not self._is_time(situation, now):
+        if not self._is_time(snapshot, now):
             return None
-        listed = [key for key in situation.troubles if key in situation.nearly or key in last_marks]
-        marks = situation.marks_after(last_marks, listed)
+        listed = [key for key in snapshot.troubles if key in snapshot.nearly or key in last_marks]
+        marks = snapshot.marks_after(last_marks, listed)
         if not pending.current:
-            if not self.waiting or not situation.well or not all(map(situation.in_maintenance, marks)):
-                return None  # nothing is known to be wrong, nor to be over
+            if not self.waiting or not snapshot.well or not all(map(snapshot.in_maintenance, marks)):
+                return None  # no problem is known to exist or to have ended
             return Due(Occasion.CHANGE if marks else Occasion.RESOLVED, marks, (), pending.passed)
         occasion = Occasion.PROBLEM if not last_marks else Occasion.CHANGE if self.waiting else Occasion.REMINDER
-        troubles = [each for key in listed for each in situation.troubles[key]]
-        improved = pending.change in (Change.BETTER, Change.BETTER_BUT_FLAPPING) and situation.ripe.issuperset(listed)
-        return Due(occasion, marks, troubles, pending.passed, improved)
+        problems = [problem for key in listed for problem in snapshot.troubles[key]]
+        improved = pending.change in (Change.BETTER, Change.BETTER_BUT_FLAPPING) and snapshot.ripe.issuperset(listed)
+        return Due(occasion, marks, problems, pending.passed, improved)
 
-    def _is_time(self, situation: Situation, now: float) -> bool:
+    def _is_time(self, snapshot: Situation, now: float) -> bool:
         """Return whether the pending change has lasted long enough, and enough time has passed since the last message."""
         pending, waited = self._pending, now - self._sent_at
         change = pending.change
         if change is None:
             return waited >= self._remind
         overdue = waited >= self._remind + self._delays[change] and now - pending.oldest >= FLAPPING_SECONDS
-        if not overdue and (pending.unconfirmed or (situation.settling and change is Change.BETTER)):
-            return False  # more good news may follow
+        if not overdue and (pending.unconfirmed or (snapshot.settling and change is Change.BETTER)):
+            return False  # further improvements may follow
         if not pending.current:
             return waited >= self._gather
         if not overdue and now - pending.since < self._delays[change]:
             return False
         if change is Change.NEW_ERROR:
             return not pending.error_reported or waited >= min(self._gather, ERROR_GAP_SECONDS)
-        return waited >= self._gather or all(map(situation.in_maintenance, self.report.sent.marks))
+        return waited >= self._gather or all(map(snapshot.in_maintenance, self.report.sent.marks))
 
     def worked(self, due: Due, now: float, wall: float) -> None:
-        """The destination took the message. A test changes nothing of what it was told."""
+        """Record a successful delivery. A test alert does not change which problems count as reported."""
         sent, is_test = self.report.sent, due.occasion is Occasion.TEST
         if not is_test:
             sent, self._sent_at = Sent(sent.number + 1, self._name, int(wall), due.marks), now
@@ -170,6 +176,6 @@ class Schedule:
         self.report = Report(sent, cleared=cleared or UNSET)
 
     def failed(self, now: float) -> None:
-        """A try failed: it is the next node's turn."""
+        """Record a failed delivery, which passes the sender role to the next node."""
         self._failed, self._failed_at = self._failed + 1, now
         self.report = replace(self.report, failed=self._failed)
