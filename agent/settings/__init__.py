@@ -1,1 +1,1 @@
-"""The settings of one node."""
+"""A node's local settings file: its schema, parsing and validation, and discovery of the host's addresses."""

@@ -1,4 +1,4 @@
-"""Adds settings to a node's file, and leaves what people wrote there as it is."""
+"""Insertion of new settings into a node's settings file, preserving the existing text."""
 
 import contextlib
 import os
@@ -15,44 +15,47 @@ from store.errors import UnavailableError
 
 @contextlib.contextmanager
 def adding(path: Path, table: str, values: Mapping[str, str]) -> Iterator[None]:
-    """Add values that the file does not have, if the block succeeds. Where that cannot be done, UnavailableError comes before the block."""
+    """Add `values`, which the file must not contain yet, to `table` if the `with` block succeeds.
+
+    The new file is prepared first, so a file that cannot be changed raises `UnavailableError` before the block runs.
+    """
     if not values:
         yield
         return
     file = path.resolve()
     lines = [f'{name} = "{value}"' for name, value in values.items()]
 
-    def refusal(why: str | None) -> UnavailableError:
+    def refusal(reason: str | None) -> UnavailableError:
         hint = f"write into its [{table}] yourself: {' and '.join(lines)}"
-        return UnavailableError(f"{path} cannot be changed: {why}", code=SETTINGS_INVALID, hint=hint)
+        return UnavailableError(f"{path} cannot be changed: {reason}", code=SETTINGS_INVALID, hint=hint)
 
     with contextlib.ExitStack() as cleanup:
         try:
-            before = file.stat() if file.exists() else None
-            if before and not stat.S_ISREG(before.st_mode):
+            old_stat = file.stat() if file.exists() else None
+            if old_stat and not stat.S_ISREG(old_stat.st_mode):
                 raise refusal("it is no regular file")
-            text = _with(file.read_bytes().decode("utf-8-sig") if before else "", table, lines)
+            text = _with(file.read_bytes().decode("utf-8-sig") if old_stat else "", table, lines)
             if not values.items() <= tomllib.loads(text).get(table, {}).items():
                 raise ValueError
             atomic_file.make_directory(file.parent, 0o755)
-            waiting = atomic_file.prepare(file, text.encode(), stat.S_IMODE(before.st_mode) if before else 0o644)
-            cleanup.callback(waiting.unlink, missing_ok=True)
-            if before:
-                os.chown(waiting, before.st_uid, before.st_gid)
+            staged = atomic_file.prepare(file, text.encode(), stat.S_IMODE(old_stat.st_mode) if old_stat else 0o644)
+            cleanup.callback(staged.unlink, missing_ok=True)
+            if old_stat:
+                os.chown(staged, old_stat.st_uid, old_stat.st_gid)
         except OSError as error:
             raise refusal(error.strerror) from None
         except ValueError:
             raise refusal(f"it is not UTF-8, or has its table {table} in another form than [{table}]") from None
         yield
         try:
-            waiting.rename(file)
+            staged.rename(file)
             atomic_file.sync_directory(file.parent)
         except OSError as error:
             raise refusal(f"{error.strerror}; all else is done") from None
 
 
 def _with(text: str, table: str, lines: list[str]) -> str:
-    end = "\r\n" if "\r\n" in text else "\n"
+    newline = "\r\n" if "\r\n" in text else "\n"
     if header := re.search(rf"^[ \t]*\[[ \t]*{table}[ \t]*\][^\r\n]*", text, re.MULTILINE):
-        return end.join([text[: header.end()], *lines]) + text[header.end() :]
-    return end.join([*([text] if text else []), f"[{table}]", *lines, ""])
+        return newline.join([text[: header.end()], *lines]) + text[header.end() :]
+    return newline.join([*([text] if text else []), f"[{table}]", *lines, ""])

@@ -1,7 +1,7 @@
-"""The settings of one node: one TOML file, read once at start, every value typed and checked.
+"""Schema and parser of a node's settings: one TOML file that is read and validated once, at startup.
 
-The dataclasses below are the table of all settings: each field carries its default, what it accepts and what it means,
-and documents are written from them. The module imports little, because the command line reads it too.
+The dataclasses below define all settings. Each field has a default, a value type and a description. The reference documentation is
+generated from the fields and the class docstrings. This module has few imports because the command line loads it too.
 """
 
 import re
@@ -46,13 +46,13 @@ _GROUP_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")
 
 
 def _default_name() -> str:
-    """The short host name, made a valid node name, so that a node needs no settings file at all."""
+    """Return the short host name, converted to a valid node name, so that a node can run without a settings file."""
     short = re.sub(r"[^A-Za-z0-9-]", "-", socket.gethostname().partition(".")[0])[:63].strip("-")
     return short or "node"
 
 
 def _about(kind: SettingKind, *doc: str, shown: str = "", example: str = "") -> dict[str, Any]:
-    """The metadata of one row; `shown` stands in the reference for a default that is no literal, and `example` then shows a value."""
+    """Build the metadata of a setting. If the default is not a literal, the reference prints `shown` instead, with `example` as a value."""
     return {"kind": kind, "doc": " ".join(doc), "shown": shown, "example": example}
 
 
@@ -356,12 +356,12 @@ class AlertsSettings:
 
     @property
     def wanted(self) -> bool:
-        """Whether there is any destination."""
+        """Whether any destination is configured."""
         return bool(self.mail_to or self.webhook or self.program)
 
     @property
     def encryption(self) -> str:
-        """`smtp_tls`, with `auto` decided."""
+        """The value of `smtp_tls`, with `auto` resolved."""
         if self.smtp_tls != "auto":
             return self.smtp_tls
         return "tls" if self.smtp.endswith(":465") else "off" if is_loopback(self.smtp) else "starttls"
@@ -380,7 +380,7 @@ class LogSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """All settings of a node. `source` is the file they came from, None when every value is a default."""
+    """All settings of a node. `source` is the file they were read from, or None if there is no file."""
 
     node: NodeSettings = field(default_factory=NodeSettings)
     gossip: GossipSettings = field(default_factory=GossipSettings)
@@ -395,7 +395,7 @@ class Settings:
 
     @property
     def storage_cfg(self) -> Path | None:
-        """Proxmox VE's file, None if it is not to be read: a simulated host has one only if its settings name it."""
+        """The path of Proxmox VE's storage.cfg, or None if it must not be read. A simulated host ignores the default path."""
         simulated = self.multipath.storage_tools == "off"
         return None if simulated and self.proxmox == ProxmoxSettings() else self.proxmox.storage_cfg
 
@@ -414,7 +414,7 @@ TABLES: dict[str, type[Any]] = {
 
 
 class SettingFault(NamedTuple):
-    """One thing that is wrong in a settings file: `key` is `table.name`, or empty when the file as a whole is wrong."""
+    """A validation error in a settings file. `key` is `table.name`, or empty if the error concerns the whole file."""
 
     key: str
     message: str
@@ -422,25 +422,25 @@ class SettingFault(NamedTuple):
 
 
 _OCTAL_MODE = re.compile(r"^([ \t]*mode[ \t]*=[ \t]*)0o([0-7]{3})\b", re.MULTILINE)
-"""A mode as TOML writes octal numbers. Read as a number it would be one that can also be a slip in decimal: 0o670 is 440."""
+"""A mode written as a TOML octal literal. It is quoted before parsing, because 0o670 would equal a mistaken decimal 440."""
 
 
 def load(path: Path | None = None) -> Settings:
     """Read the settings of this node.
 
-    `path` None means the default file, which may be absent; a path that was asked for must exist. Raises UsageError for
-    the first fault, naming file and key, or UnavailableError when the file cannot be read.
+    If `path` is None, read the default file, which may be absent. An explicit path must exist. Raise `UsageError` with the file and
+    key of the first invalid setting, or `UnavailableError` if the file cannot be read.
     """
-    settings, faults = check(path)
-    if faults:
-        first = faults[0]
-        more = f" (and {len(faults) - 1} more: pathmesh settings check)" if len(faults) > 1 else ""
+    settings, issues = check(path)
+    if issues:
+        first = issues[0]
+        more = f" (and {len(issues) - 1} more: pathmesh settings check)" if len(issues) > 1 else ""
         raise UsageError(f"{path or DEFAULT_PATH}: {_located(first)}{more}", code=SETTINGS_INVALID, hint=first.hint)
     return settings
 
 
 def check(path: Path | None = None) -> tuple[Settings, list[SettingFault]]:
-    """Like `load`, but return every fault instead of raising the first; a faulty setting keeps its default."""
+    """Read the settings like `load_settings`, but return all issues instead of raising the first. An invalid setting keeps its default."""
     file = DEFAULT_PATH if path is None else path
     text = ""
     try:
@@ -460,57 +460,57 @@ def check(path: Path | None = None) -> tuple[Settings, list[SettingFault]]:
         return Settings(source=file), [SettingFault("", str(issue), error.hint) for issue in error.issues]
     except tomllib.TOMLDecodeError as error:
         return Settings(source=file), [SettingFault("", f"not valid TOML: {error}", _look_alike(text, str(error)))]
-    except ValueError:  # Python converts no integer of thousands of digits, and the parser does not say where it is
+    except ValueError:  # Python refuses to convert an integer with thousands of digits, and the parser reports no position
         line = max(enumerate(text.split("\n"), start=1), key=lambda row: sum(map(str.isdigit, row[1])))[0]
         return Settings(source=file), [SettingFault("", f"line {line}: a number has too many digits")]
     return _typed(document, file)
 
 
 def _look_alike(text: str, message: str) -> str:
-    """A hint if the character at fault only looks like one that TOML has: a quote or a blank as web pages have them."""
-    place = re.search(r"line (\d+), column (\d+)", message)
-    char = text.split("\n")[int(place[1]) - 1][int(place[2]) - 1 :][:1] if place else ""
+    """Return a hint if a syntax error is at a non-ASCII character, such as a typographic quote or space pasted from a web page."""
+    position = re.search(r"line (\d+), column (\d+)", message)
+    char = text.split("\n")[int(position[1]) - 1][int(position[2]) - 1 :][:1] if position else ""
     return "" if char.isascii() else f"there stands a {unicodedata.name(char, 'strange character').lower()}: type a plain quote or blank"
 
 
 def _typed(document: dict[str, Any], file: Path) -> tuple[Settings, list[SettingFault]]:
-    faults: list[SettingFault] = []
+    issues: list[SettingFault] = []
     tables: dict[str, Any] = {}
     for name, content in document.items():
         table = TABLES.get(name)
         if table is None:
             message = f"unknown table or setting; there are {_bracketed(TABLES)}"
-            faults.append(SettingFault(name, message, _nearest(name, list(TABLES))))
+            issues.append(SettingFault(name, message, _nearest(name, list(TABLES))))
         elif not isinstance(content, dict):
-            faults.append(SettingFault(name, f"{_refused(name, content)} refused; expected a table, [{name}]"))
+            issues.append(SettingFault(name, f"{_refused(name, content)} refused; expected a table, [{name}]"))
         else:
-            tables[name] = _table(name, table, content, faults)
+            tables[name] = _table(name, table, content, issues)
     settings = Settings(**tables, source=file)
-    faults.extend(_relations(settings))
-    faults.extend(_login(settings.alerts))
-    return settings, faults
+    issues.extend(_relations(settings))
+    issues.extend(_login(settings.alerts))
+    return settings, issues
 
 
 def _table(name: str, table: type[Any], content: dict[str, Any], faults: list[SettingFault]) -> object:
-    known = {row.name: row for row in fields(table)}
+    settings_by_name = {setting.name: setting for setting in fields(table)}
     values: dict[str, object] = {}
     for key, value in content.items():
-        row = known.get(key)
-        if row is None:
-            message = f"unknown setting; [{name}] has {', '.join(known)}"
-            faults.append(SettingFault(f"{name}.{key}", message, _nearest(key, list(known))))
+        setting = settings_by_name.get(key)
+        if setting is None:
+            message = f"unknown setting; [{name}] has {', '.join(settings_by_name)}"
+            faults.append(SettingFault(f"{name}.{key}", message, _nearest(key, list(settings_by_name))))
             continue
-        kind = kind_of(row)
+        value_type = kind_of(setting)
         try:
-            values[key] = kind.parse(value)
+            values[key] = value_type.parse(value)
         except ValueError:
-            hint = _nearest(value, list(kind.words)) if isinstance(kind, OneOf) and isinstance(value, str) else ""
-            faults.append(SettingFault(f"{name}.{key}", f"{_refused(name, value)} refused; expected {kind.expected}", hint))
+            hint = _nearest(value, list(value_type.words)) if isinstance(value_type, OneOf) and isinstance(value, str) else ""
+            faults.append(SettingFault(f"{name}.{key}", f"{_refused(name, value)} refused; expected {value_type.expected}", hint))
     return table(**values)
 
 
 def _relations(settings: Settings) -> list[SettingFault]:
-    """What must hold between settings that are each valid alone."""
+    """Check the constraints between settings that are valid individually."""
     gossip = settings.gossip
     mesh_host, _, mesh_port = gossip.listen.removeprefix("tcp://").rpartition(":")
     join_host, _, join_port = gossip.join_listen.removeprefix("tcp://").rpartition(":")
@@ -522,17 +522,17 @@ def _relations(settings: Settings) -> list[SettingFault]:
 
 
 def _login(alerts: AlertsSettings) -> list[SettingFault]:
-    """What must hold for a login at the mail server."""
+    """Check that the SMTP login is complete, and that the password does not cross the network unencrypted."""
     if (alerts.smtp_user is None) != (alerts.smtp_password_file is None):
-        lacking = "smtp_user" if alerts.smtp_user is None else "smtp_password_file"
-        return [SettingFault(f"alerts.{lacking}", "not set; a login needs both smtp_user and smtp_password_file")]
+        missing = "smtp_user" if alerts.smtp_user is None else "smtp_password_file"
+        return [SettingFault(f"alerts.{missing}", "not set; a login needs both smtp_user and smtp_password_file")]
     if alerts.smtp_user is not None and alerts.encryption == "off" and not is_loopback(alerts.smtp):
         return [SettingFault("alerts.smtp_tls", "'off' refused: the password would cross the network in the clear", 'use "auto"')]
     return []
 
 
 def _refused(table: str, value: object) -> str:
-    """A value at fault. Among those of alerts a secret may have got into any place."""
+    """Describe an invalid value. Values in [alerts] are never quoted, because a secret may have been put in the wrong setting."""
     return "the value is" if table == "alerts" else _quoted(value)
 
 
@@ -550,26 +550,29 @@ def _bracketed(names: dict[str, Any]) -> str:
 
 
 def _nearest(word: str, known: list[str]) -> str:
-    """A hint that names the known word closest to `word`, or nothing when none is close."""
-    import difflib  # only a faulty file needs it
+    """Return a "did you mean" hint with the closest choice, or an empty string if no choice is close."""
+    import difflib  # only needed for an invalid file
 
-    found = difflib.get_close_matches(word.replace("-", "_").lower(), known, n=1)
-    return f"did you mean {found[0]!r}?" if found else ""
+    matches = difflib.get_close_matches(word.replace("-", "_").lower(), known, n=1)
+    return f"did you mean {matches[0]!r}?" if matches else ""
 
 
-def kind_of(row: "Field[Any]") -> SettingKind:
-    """What a setting accepts."""
-    return cast(SettingKind, row.metadata["kind"])
+def kind_of(setting: "Field[Any]") -> SettingKind:
+    """Return the value type of a setting."""
+    return cast(SettingKind, setting.metadata["kind"])
 
 
 def effective(settings: Settings) -> dict[str, dict[str, str | int | bool | list[str] | None]]:
-    """All settings as plain JSON values, by table; of a secret only that it is set."""
-    return {name: {row.name: _plain(_shown(getattr(settings, name), row)) for row in fields(table)} for name, table in TABLES.items()}
+    """Return all settings as JSON values, grouped by table. Secrets are masked."""
+    return {
+        name: {setting.name: _plain(_shown(getattr(settings, name), setting)) for setting in fields(table)}
+        for name, table in TABLES.items()
+    }
 
 
-def _shown(table: object, row: "Field[Any]") -> object:
-    value = getattr(table, row.name)
-    return value if row.repr or value is None else "(hidden)"
+def _shown(table: object, setting: "Field[Any]") -> object:
+    value = getattr(table, setting.name)
+    return value if setting.repr or value is None else "(hidden)"
 
 
 def _plain(value: object) -> str | int | bool | list[str] | None:

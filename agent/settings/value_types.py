@@ -1,4 +1,4 @@
-"""What a setting accepts: each kind parses a TOML value to its type and says in words what it expected."""
+"""Value types of settings. Each type parses and validates a TOML value, and describes the values that it accepts."""
 
 import re
 from ipaddress import ip_address, ip_network
@@ -11,13 +11,13 @@ UNIX_PATH_BYTES = 107
 """The longest path that a unix socket can be bound to (`sun_path` is 108 bytes with its NUL)."""
 
 WILDCARDS = frozenset(("*", "0.0.0.0", "[::]"))
-"""Hosts that a socket can listen on and nobody can connect to."""
+"""Host addresses that are valid for listening, but not for connecting."""
 
 _HOST = r"(?:\*|\[[0-9A-Fa-f:.]+(?:%[A-Za-z0-9_.-]+)?\]|[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?)"
 
 
 class SettingKind(Protocol):
-    """What a setting accepts: `parse` returns the typed value or raises ValueError, `expected` says it in words."""
+    """The type of a setting. `parse` returns the typed value or raises `ValueError`. `expected` describes the valid values."""
 
     expected: str
 
@@ -27,7 +27,7 @@ class SettingKind(Protocol):
 
 
 class _Plain:
-    """The common half of all kinds: how a value is written in TOML."""
+    """The base class of all value types. It formats a value as TOML."""
 
     expected = ""
 
@@ -38,7 +38,7 @@ class _Plain:
 
 
 class Whole(_Plain):
-    """A whole number from `low` to `high`, both included."""
+    """An integer from `low` to `high`, inclusive."""
 
     def __init__(self, low: int, high: int) -> None:
         self.low, self.high = low, high
@@ -51,19 +51,19 @@ class Whole(_Plain):
 
 
 class Flag(_Plain):
-    """A TOML boolean, or a word that says the same."""
+    """A TOML boolean, or a string with the same meaning."""
 
     expected = "true or false"
 
     def parse(self, value: object) -> bool:
-        said = truth(value) if isinstance(value, str) else value
-        if not isinstance(said, bool):
+        parsed = truth(value) if isinstance(value, str) else value
+        if not isinstance(parsed, bool):
             raise ValueError
-        return said
+        return parsed
 
 
 class OneOf(_Plain):
-    """One of a few words, in upper or lower case."""
+    """One of a fixed set of strings, ignoring case."""
 
     def __init__(self, *words: str) -> None:
         self.words = words
@@ -76,7 +76,7 @@ class OneOf(_Plain):
 
 
 class Matching(_Plain):
-    """Text that matches a pattern as a whole."""
+    """A string that fully matches a pattern."""
 
     def __init__(self, pattern: re.Pattern[str], expected: str) -> None:
         self.pattern, self.expected = pattern, expected
@@ -88,7 +88,7 @@ class Matching(_Plain):
 
 
 class AbsolutePath(_Plain):
-    """An absolute path; as the path of a socket it is at most `UNIX_PATH_BYTES` bytes long."""
+    """An absolute path. With `for_socket`, its length is limited to `UNIX_PATH_BYTES` bytes."""
 
     def __init__(self, *, for_socket: bool = False) -> None:
         self.for_socket = for_socket
@@ -103,7 +103,7 @@ class AbsolutePath(_Plain):
 
 
 class PathOrNone(AbsolutePath):
-    """An absolute path, or the empty text for none."""
+    """An absolute path, or an empty string for none."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -117,17 +117,17 @@ class PathOrNone(AbsolutePath):
 
 
 class Networks(_Plain):
-    """A list of IP networks; an address is a network of one."""
+    """A list of IP networks. A single address counts as a network of one host."""
 
     expected = 'a list of IP networks or addresses without ports, as ["10.0.1.0/24", "2001:db8::10"]'
 
     def parse(self, value: object) -> tuple[str, ...]:
-        if not isinstance(value, list) or not all(isinstance(each, str) for each in value):
+        if not isinstance(value, list) or not all(isinstance(network, str) for network in value):
             raise ValueError
-        return tuple(str(ip_network(each)) for each in value)
+        return tuple(str(ip_network(network)) for network in value)
 
     def show(self, value: Any) -> str:
-        return "[" + ", ".join(f'"{each}"' for each in value) + "]"
+        return "[" + ", ".join(f'"{network}"' for network in value) + "]"
 
 
 class DaemonSocket(_Plain):
@@ -144,7 +144,7 @@ class DaemonSocket(_Plain):
 
 
 class Endpoint(_Plain):
-    """HOST:PORT after a fixed prefix. `wildcard` allows the addresses that only a listening socket can have."""
+    """HOST:PORT after a fixed prefix. `wildcard` allows the addresses that are only valid for listening."""
 
     def __init__(self, prefix: str, *, wildcard: bool) -> None:
         self.prefix, self.wildcard = prefix, wildcard
@@ -154,30 +154,30 @@ class Endpoint(_Plain):
         self.pattern = re.compile(re.escape(prefix) + rf"({_HOST}):([0-9]{{1,5}})")
 
     def parse(self, value: object) -> str:
-        found = self.pattern.fullmatch(value) if isinstance(value, str) else None
-        if found is None or not 1 <= int(found[2]) <= 65535:
+        match = self.pattern.fullmatch(value) if isinstance(value, str) else None
+        if match is None or not 1 <= int(match[2]) <= 65535:
             raise ValueError
-        if not self.wildcard and found[1] in WILDCARDS:
+        if not self.wildcard and match[1] in WILDCARDS:
             raise ValueError
-        return found[0]
+        return match[0]
 
 
 class ListenAddress(Endpoint):
-    """ADDRESS:PORT to listen at; no name, for the agent would have to wait for DNS."""
+    """ADDRESS:PORT to listen on. Host names other than localhost are rejected, so that the agent never has to wait for DNS."""
 
     def __init__(self) -> None:
         super().__init__("", wildcard=True)
         self.expected = '"ADDRESS:PORT" with an IP address (IPv6 in [], 0.0.0.0 for all) or localhost, and a port from 1 to 65535'
 
     def parse(self, value: object) -> str:
-        found = super().parse(value)
-        if (host := found.rpartition(":")[0]) != "localhost":
+        endpoint = super().parse(value)
+        if (host := endpoint.rpartition(":")[0]) != "localhost":
             ip_address(host.strip("[]"))
-        return found
+        return endpoint
 
 
 def is_loopback(endpoint: str) -> bool:
-    """Whether HOST:PORT is of the loopback."""
+    """Return whether HOST:PORT is a loopback endpoint."""
     host = endpoint.rpartition(":")[0].lower()
     return host in ("localhost", "[::1]") or bool(re.fullmatch(r"127(\.(25[0-5]|2[0-4]\d|1?\d?\d)){3}", host))
 
@@ -191,51 +191,51 @@ class Server(Endpoint):
 
 
 class Loopback(Endpoint):
-    """HOST:PORT of the loopback, which nobody reaches from outside the host."""
+    """A loopback HOST:PORT, which cannot be reached from other hosts."""
 
     def __init__(self) -> None:
         super().__init__("", wildcard=False)
         self.expected = '"HOST:PORT" of the loopback (127.0.0.1, [::1] or localhost) and a port from 1 to 65535'
 
     def parse(self, value: object) -> str:
-        found = super().parse(value)
-        if not is_loopback(found):
+        endpoint = super().parse(value)
+        if not is_loopback(endpoint):
             raise ValueError
-        return found
+        return endpoint
 
 
 MAIL_ADDRESS = re.compile(r"[\w+=%'-]{1,64}(?:\.[\w+=%'-]{1,64}){0,8}(?:@[A-Za-z0-9-]{1,63}(?:\.[A-Za-z0-9-]{1,63}){0,8})?", re.ASCII)
 
 
 class MailAddresses(_Plain):
-    """A list of mail addresses, or one; each counts once."""
+    """A list of mail addresses, or a single address. Duplicates are removed, ignoring case."""
 
     MOST = 8
     expected = f'a list of at most {MOST} plain mail addresses, as ["storage@example.org", "root"]'
 
     def parse(self, value: object) -> tuple[str, ...]:
-        found: list[Any] = value if isinstance(value, list) else [value]
-        if len(found) > self.MOST or not all(isinstance(each, str) and MAIL_ADDRESS.fullmatch(each) for each in found):
+        addresses: list[Any] = value if isinstance(value, list) else [value]
+        if len(addresses) > self.MOST or not all(isinstance(address, str) and MAIL_ADDRESS.fullmatch(address) for address in addresses):
             raise ValueError
-        return tuple({each.lower(): each for each in found}.values())
+        return tuple({address.lower(): address for address in addresses}.values())
 
     def show(self, value: Any) -> str:
         return "[" + ", ".join(map(super().show, value)) + "]"
 
 
 def is_url(text: str) -> bool:
-    """Whether it is an http or https URL that can be asked for as it stands."""
-    from urllib.parse import urlsplit  # few settings have one, and each command reads them
+    """Return whether `text` is an HTTP or HTTPS URL that can be requested without further escaping."""
+    from urllib.parse import urlsplit  # imported late: every command loads the settings, and few settings files contain a URL
 
-    found = re.fullmatch(rf"(?=[!-~]+$)https?://(?:[^/?#\[\]]*@)?(?!\*){_HOST}(?::[0-9]{{1,5}})?(?:[/?].*)?", text)
+    match = re.fullmatch(rf"(?=[!-~]+$)https?://(?:[^/?#\[\]]*@)?(?!\*){_HOST}(?::[0-9]{{1,5}})?(?:[/?].*)?", text)
     try:
-        return found is not None and urlsplit(text).port != 0
+        return match is not None and urlsplit(text).port != 0
     except ValueError:
         return False
 
 
 class UrlOrFile(_Plain):
-    """A URL, or the path of a file that holds one."""
+    """A URL, or the path of a file that contains one."""
 
     expected = "an http:// or https:// URL in ASCII without blanks, or the absolute path of a file that holds one"
 
@@ -244,7 +244,7 @@ class UrlOrFile(_Plain):
 
 
 _MEANT_OCTAL = frozenset({400, 440, 444, 500})
-"""Modes that nobody may write to, as people write them. As numbers they would be 0620, 0670, 0674 and 0764, which let others write."""
+"""Read-only modes mistakenly written as decimal integers. They equal 0620, 0670, 0674 and 0764, which would grant write access."""
 
 
 class Mode(_Plain):
