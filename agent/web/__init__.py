@@ -1,1 +1,1 @@
-"""The web page: the same API on a loopback TCP port behind a login, and the page's own files."""
+"""The web server: the page's static files and the API behind a login on a loopback TCP port, and the metrics port."""

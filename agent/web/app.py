@@ -1,7 +1,10 @@
-"""What answers on the page's port: the page's files to everybody, the API of the local socket to those with a session.
+"""The ASGI application of the web port. It serves static files to any client, and the local socket's API to clients with a session.
 
-The order of the checks is the security of it: where the request comes from, then whether it needs a session and has one, then the API's own
-access, by the client that the session acts for.
+Security depends on the order of the checks:
+
+1. The origin of the request.
+2. Whether the request requires a session, and has one.
+3. The API's own access control, applied to the client on whose behalf the session acts.
 """
 
 import asyncio
@@ -35,7 +38,7 @@ class LoginBody(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class WebApp:
-    """The ASGI application of the page's port."""
+    """The ASGI application of the web port."""
 
     def __init__(self, logins: Logins, api: ASGIApp, files: dict[str, File]) -> None:
         self._logins = logins
@@ -46,12 +49,12 @@ class WebApp:
         if scope["type"] != "http":
             return
         request = Request(scope, receive, send)
-        begun = False
+        started = False
 
-        async def answer(message: Message) -> None:
-            nonlocal begun
+        async def send_secured(message: Message) -> None:
+            nonlocal started
             if message["type"] == "http.response.start":
-                begun = True
+                started = True
                 headers = MutableHeaders(raw=message.setdefault("headers", []))
                 headers.setdefault("cache-control", "no-store")
                 message["headers"] = [*headers.raw, *SECURITY_HEADERS]
@@ -60,33 +63,33 @@ class WebApp:
         try:
             check_origin(request.method, request.headers)
             session = self._session(request)
-            scope["state"]["meet"]("" if session is None else session.id)
+            scope["state"]["assign_session"]("" if session is None else session.id)
             response = await self._own(request, session)
             if response is not None:
-                await response(scope, receive, answer)
+                await response(scope, receive, send_secured)
                 return
             if session is None:
-                await _no_session()(scope, receive, answer)
+                await _no_session()(scope, receive, send_secured)
                 return
             async with self._logins.using(session):
-                await self._api(_acting_for(scope, session), receive, answer)
-        except PathmeshError as fault:
-            await (await pathmesh_error(request, fault))(scope, receive, answer)
-        except TimeoutError:  # the session has ended meanwhile
-            if begun:
+                await self._api(_acting_for(scope, session), receive, send_secured)
+        except PathmeshError as error:
+            await (await pathmesh_error(request, error))(scope, receive, send_secured)
+        except TimeoutError:  # the session ended during the request
+            if started:
                 scope["state"]["abort"]()
             else:
-                await _no_session()(scope, receive, answer)
+                await _no_session()(scope, receive, send_secured)
 
     async def _own(self, request: Request, session: WebSession | None) -> Response | None:
-        """The answer to what is not the API's; None if it is."""
-        path, reads = request.url.path, request.method in ("GET", "HEAD")
+        """Handle login, logout and static files. Return None for a request that the API must handle."""
+        path, is_read = request.url.path, request.method in ("GET", "HEAD")
         if path == LOGOUT and request.method == "POST":
             return self._logout(session)
         if path == LOGIN and request.method == "POST":
             return await self._login(request)
         name = _PAGES.get(path) or path.removeprefix("/static/")
-        if not reads or name not in self._files or path == f"/{name}":
+        if not is_read or name not in self._files or path == f"/{name}":
             return None
         if path == "/" and session is None:
             return RedirectResponse(LOGIN, HTTPStatus.SEE_OTHER)
@@ -99,8 +102,8 @@ class WebApp:
                 body = await body_as(request, LoginBody, most=limit("web_request_bytes"))
         except TimeoutError:
             raise UsageError(f"the request's body: not there within {seconds} s", code="malformed") from None
-        opened = self._logins.redeem(body.link)
-        headers = {"set-cookie": set_cookie(self._logins.cookie, opened.secret, limit("web_session_seconds"))}
+        session = self._logins.redeem(body.link)
+        headers = {"set-cookie": set_cookie(self._logins.cookie, session.secret, limit("web_session_seconds"))}
         return Response(status_code=HTTPStatus.NO_CONTENT, headers=headers)
 
     def _logout(self, session: WebSession | None) -> Response:
@@ -119,7 +122,7 @@ def _no_session() -> Response:
 
 
 def _acting_for(scope: Scope, session: WebSession) -> dict[str, Any]:
-    """The request as if the process that asked for the session's link had sent it."""
+    """Return the request's scope as if the process that requested the session's login link had sent it."""
     client = Client(session.who.pid, session.who.uid, frozenset(session.who.groups), session.label)
     headers = [(name, value) for name, value in Headers(scope=scope).raw if name != b"cookie"]
     return {**scope, "headers": headers, "state": {**scope["state"], "client": client}}

@@ -1,8 +1,8 @@
-"""The connections to the page's port: few for strangers, few for each session, and a new one takes the place of the oldest of its kind.
+"""Connection limits for the web port: one small pool for anonymous clients, and one pool per session.
 
-Every process on the host can connect there, as often as it likes. Were all connections equal, one that opens as many as are served would
-lock everybody out. So those that have shown no session are few, and a browser shows its session at once. Nor does a session take more
-than its share.
+Any local process can open any number of connections. With a single shared limit, one process could lock out all users. Therefore
+only a few anonymous connections are allowed, and a browser leaves that pool with its first request that presents a session. Each
+session has its own quota too. When a pool is full, a new connection evicts the oldest connection in that pool.
 """
 
 from collections.abc import Iterable
@@ -13,34 +13,34 @@ from store.limits import limit, web_connections
 
 
 class PageProtocol(PatientProtocol):
-    """The protocol of the page's port. Its handler says with `meet` in the request's state whose session was shown."""
+    """The HTTP protocol of the web port. The application reports each request's session by calling `assign_session` in its state."""
 
     session: str | None = None
-    """The id of the session that was shown; empty for a stranger, None before it is connected."""
+    """The id of the session that the client presented. Empty for an anonymous client, and None before the connection is made."""
     since = 0.0
-    """When that was first known of this connection."""
+    """When the connection entered its current pool."""
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self.app_state = {**self.app_state, "meet": self.meet}
-        self.limit_concurrency = 1 + web_connections()  # nobody is refused for what others hold
+        self.app_state = {**self.app_state, "assign_session": self.meet}
+        self.limit_concurrency = 1 + web_connections()  # never refuse a client because of other clients' connections
         self.meet("")
 
     def meet(self, session: str) -> None:
-        """Who is on the other end has shown the session of this id, or has none (any more). The oldest beyond the bound are closed."""
+        """Move this connection to the pool of `session` (empty for anonymous), and close the oldest connections that exceed its limit."""
         if session == self.session or self not in self.connections:
             return
         self.session, self.since = session, self.loop.time()
-        others = [each for each in self.connections if isinstance(each, PageProtocol) and each.session == session and each is not self]
-        others.sort(key=lambda each: each.since)
+        others = [conn for conn in self.connections if isinstance(conn, PageProtocol) and conn.session == session and conn is not self]
+        others.sort(key=lambda conn: conn.since)
         while len(others) >= limit("web_session_connections" if session else "web_strangers"):
             oldest = others.pop(0)
-            self.connections.discard(oldest)  # now: those that come in the same turn of the loop count anew
+            self.connections.discard(oldest)  # immediately, so that connections in the same loop iteration see the new count
             oldest.transport.abort()
 
 
 def estrange(connections: Iterable[Any], session: str) -> None:
-    """This session has ended: whoever showed it is a stranger."""
-    for each in list(connections):
-        if isinstance(each, PageProtocol) and each.session == session:
-            each.meet("")
+    """Move the connections of a session that has ended to the anonymous pool."""
+    for connection in list(connections):
+        if isinstance(connection, PageProtocol) and connection.session == session:
+            connection.meet("")

@@ -1,4 +1,4 @@
-"""The page's own files: read once, served from memory under their names, checked by entity tag."""
+"""The static files of the web page, read once and served from memory with ETag validation."""
 
 import hashlib
 from pathlib import Path
@@ -18,14 +18,14 @@ TYPES = {
 
 
 class File(NamedTuple):
-    """One file: what it is, and the hash of its bytes as an entity tag."""
+    """A static file with its media type. The ETag is a hash of the content."""
 
     data: bytes
     media_type: str
     etag: str
 
     def answer(self, if_none_match: str = "") -> Response:
-        """The whole file, or that it has not changed. A browser asks each time, so that it never mixes two versions of the page."""
+        """Return the file, or 304 if it is unchanged. Browsers must always revalidate, so they never mix two versions of the page."""
         headers = {"etag": self.etag, "cache-control": "no-cache"}
         if self.etag in if_none_match:
             return Response(status_code=304, headers=headers)
@@ -33,7 +33,7 @@ class File(NamedTuple):
 
 
 def load_files(directory: Path = STATIC) -> dict[str, File]:
-    """What is served of a directory, by its path in it."""
+    """Return the files to serve from `directory`, by relative path, with the JavaScript modules bundled."""
     texts = read_sources(directory)
     if ENTRY in texts:
         texts |= join_modules({name: text for name, text in texts.items() if name.endswith(".js")})
@@ -41,11 +41,11 @@ def load_files(directory: Path = STATIC) -> dict[str, File]:
 
 
 def read_sources(directory: Path = STATIC) -> dict[str, str]:
-    """Every file below the directory of a type that is served, as it is written."""
+    """Return the unmodified text of every file below `directory` that has a served type."""
     paths = (path for path in sorted(directory.rglob("*")) if path.suffix in TYPES and path.is_file())
     return {path.relative_to(directory).as_posix(): path.read_text(encoding="utf-8") for path in paths}
 
 
 def file_of(suffix: str, data: bytes) -> File:
-    """What is served of these bytes."""
+    """Build a `StaticFile` from a file name suffix and the content."""
     return File(data, TYPES[suffix], f'"{hashlib.sha256(data).hexdigest()[:32]}"')

@@ -1,8 +1,10 @@
-"""What a browser is told of every answer, and which requests are refused before anybody looks at them. Pure.
+"""Security headers, session cookies and origin checks for the web port.
 
-The port is open to every process on the host and, through the browser, to every site that its user visits. So: the name in `Host` must be
-one of the loopback (else a site could point its own name here, DNS rebinding); a write must come from a page of this very origin; and what
-other sites make the browser ask for is refused where the browser says so (Fetch Metadata, `Sec-Fetch-Site`).
+The port is reachable by every local process and, through the browser, by every site that the user visits. Three rules apply:
+
+- `Host` must be a loopback name. Otherwise a site could point its own name at this port (DNS rebinding).
+- A write must come from a page of the same origin.
+- A request that the browser marks as initiated by another site is refused (Fetch Metadata, `Sec-Fetch-Site`).
 """
 
 import re
@@ -24,7 +26,7 @@ CSP = "; ".join(
         "trusted-types 'none'",
     )
 )
-"""Content-Security-Policy (CSP level 3, Trusted Types): nothing but the page's own files, nothing inline, no text that becomes markup."""
+"""The Content-Security-Policy (CSP level 3, Trusted Types): only the page's own files, no inline code, and no markup built from strings."""
 
 SECURITY_HEADERS: tuple[tuple[bytes, bytes], ...] = (
     (b"content-security-policy", CSP.encode()),
@@ -44,38 +46,39 @@ _LOOPBACK = re.compile(r"127(?:\.[0-9]{1,3}){3}|localhost|\[::1\]", re.IGNORECAS
 
 
 def check_origin(method: str, headers: Mapping[str, str]) -> None:
-    """Refuse what does not come from this page itself.
+    """Raise `UsageError` unless the request comes from this page. Header names must be in lower case.
 
-    Header names are in lower case. UsageError `wrong-host` for a name that is not of the loopback, whatever its port (it may be forwarded);
-    `wrong-origin` for what another site, or a page of another port, asks for. Another site's link to the page may be followed, in a window
-    and not in a frame. A browser that says nothing of where a request comes from still says the `Origin` of whatever it would let another
-    site read.
+    The code is `wrong-host` for a host name that is not a loopback name. The port is ignored, because it may be forwarded. The code
+    is `wrong-origin` for a request from another site or from a page on another port.
+
+    A link from another site may open the page in a window, but not in a frame. A browser without Fetch Metadata still sends
+    `Origin` with every request whose response it would let another site read.
     """
     host = headers.get("host", "")
-    found = _HOST.fullmatch(host)
-    if found is None or not _LOOPBACK.fullmatch(found[1]):
+    match = _HOST.fullmatch(host)
+    if match is None or not _LOOPBACK.fullmatch(match[1]):
         raise UsageError(
             f"host {host[:80]!r}: this page is served to the loopback only", code="wrong-host", hint="use the address as shown"
         )
     site, origin = headers.get("sec-fetch-site"), headers.get("origin")
-    own = f"http://{host}"
+    own_origin = f"http://{host}"
     if method in _SAFE_METHODS:
-        followed = headers.get("sec-fetch-mode") == "navigate" and headers.get("sec-fetch-dest", "document") == "document"
-        allowed = origin in (None, own) and (site is None or site in _OWN or followed)
+        is_navigation = headers.get("sec-fetch-mode") == "navigate" and headers.get("sec-fetch-dest", "document") == "document"
+        allowed = origin in (None, own_origin) and (site is None or site in _OWN or is_navigation)
     else:
-        allowed = origin == own and site in (None, "same-origin")
+        allowed = origin == own_origin and site in (None, "same-origin")
     if not allowed:
         raise _foreign(origin or site or "none")
 
 
 def cookie_of(header: str, name: str) -> str:
-    """The value of a cookie (RFC 6265, section 5.4); empty if there is none, or more than one of this name."""
+    """Return the value of a cookie (RFC 6265, section 5.4), or an empty string if the cookie is missing or occurs more than once."""
     values = [value for key, _, value in (part.strip().partition("=") for part in header.split(";")) if key == name]
     return values[0] if len(values) == 1 else ""
 
 
 def set_cookie(name: str, value: str, seconds: int) -> str:
-    """The `Set-Cookie` of a session. No `Secure`: the loopback has no TLS."""
+    """Return the `Set-Cookie` value for a session. `Secure` is omitted because the loopback port has no TLS."""
     return f"{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict"
 
 

@@ -1,18 +1,18 @@
-"""The icons of a tab that counts what is wrong. They are files, since the page may show no image that it made itself."""
+"""Favicons that show the number of problems. They are served as files because the page may not display images that it generates."""
 
 _LOOKS = {"failed": ("#b1231c", "#fff", 3), "degraded": ("#f1bb4e", "#000", 16)}
-"""Ground, ink and the radius of the corners: a square and a disc, so that not colour alone tells them apart."""
+"""Background colour, text colour and corner radius per state. One is a square and one a disc, so they differ in more than colour."""
 _COUNTS = {**{str(count): str(count) for count in range(1, 10)}, "many": "9+"}
 
 
 def counting_icons() -> dict[str, str]:
-    """The text of each icon, by its path."""
+    """Return the SVG source of each icon, by path."""
     return {
-        f"icons/{look}-{name}.svg": (
-            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="{radius}" fill="{ground}"/>'
-            f'<text x="16" y="24" text-anchor="middle" font-family="sans-serif" font-size="22" font-weight="700" fill="{ink}">'
+        f"icons/{state}-{name}.svg": (
+            f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="{radius}" fill="{background}"/>'
+            f'<text x="16" y="24" text-anchor="middle" font-family="sans-serif" font-size="22" font-weight="700" fill="{foreground}">'
             f"{count}</text></svg>"
         )
-        for look, (ground, ink, radius) in _LOOKS.items()
+        for state, (background, foreground, radius) in _LOOKS.items()
         for name, count in _COUNTS.items()
     }

@@ -1,4 +1,4 @@
-"""The port that Prometheus scrapes. It asks for no login, so it has the metrics and nothing else of the API."""
+"""The port that Prometheus scrapes. It requires no login, so it serves the metrics and no other part of the API."""
 
 import socket
 from collections.abc import Callable
@@ -14,7 +14,7 @@ from store.codes.cluster import METRICS_FAILED
 
 
 class MetricsService(PortService):
-    """Serves `GET /metrics`."""
+    """The service for `GET /metrics`."""
 
     what = "the page of metrics"
 

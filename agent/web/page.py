@@ -1,4 +1,4 @@
-"""The page as it is served: its own files, and beside them what codes and events mean, as modules made from their tables."""
+"""The complete file set of the web page: static files, icons, and modules generated from the tables of codes and event kinds."""
 
 import json
 
@@ -11,10 +11,10 @@ CODES, EVENTS = "strings/codes.js", "strings/events.js"
 
 
 def page_files() -> dict[str, File]:
-    """All files of the page by their path."""
-    made = {CODES: _codes(), EVENTS: _events()}
+    """Return all files of the page, by path."""
+    generated = {CODES: _codes(), EVENTS: _events()}
     icons = {name: file_of(".svg", text.encode()) for name, text in counting_icons().items()}
-    return {**load_files(), **icons, **{name: file_of(".js", text.encode()) for name, text in made.items()}}
+    return {**load_files(), **icons, **{name: file_of(".js", text.encode()) for name, text in generated.items()}}
 
 
 def _codes() -> str:

@@ -1,4 +1,4 @@
-"""The ports of the page and the metrics in the process, and what keeps one from being served."""
+"""Services that bind and serve the TCP ports of the web page and the metrics, and report why a port is unavailable."""
 
 import asyncio
 import contextlib
@@ -16,13 +16,13 @@ from agent.web.connections import PageProtocol, estrange
 from store.limits import limit
 
 AGAIN_SECONDS = 10.0
-"""How soon a port that is taken is tried again."""
+"""The time between attempts to bind a port that is in use."""
 
 log = structlog.get_logger("web")
 
 
 def bind_port(listen: str) -> socket.socket:
-    """Listen at `HOST:PORT`. Raises OSError."""
+    """Return a non-blocking socket that listens on `HOST:PORT`. Raise `OSError` on failure."""
     host, _, port = listen.rpartition(":")
     host = host.strip("[]")
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
@@ -32,7 +32,10 @@ def bind_port(listen: str) -> socket.socket:
 
 
 class PortService(ABC):
-    """Serves `app` at `listen` (`HOST:PORT`), on the socket that `port` gives for it; `finishing` ends answers without end."""
+    """A server for `app` at `listen` (`HOST:PORT`).
+
+    `port` returns the listening socket for that address. `finishing` is called at shutdown to end streaming responses.
+    """
 
     what: str
 
@@ -44,7 +47,7 @@ class PortService(ABC):
         self._failed = False
 
     async def run(self) -> None:
-        """Serve until `finish`. A port that is taken is tried again, and the rest goes on."""
+        """Serve until `finish` is called. If the port is in use, keep retrying while the rest of the agent runs."""
         while (bound := self._bind()) is None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(AGAIN_SECONDS):
@@ -55,7 +58,7 @@ class PortService(ABC):
         await self._server.serve(sockets=[bound])
 
     def finish(self) -> None:
-        """End serving."""
+        """Stop serving."""
         self._finished.set()
         if self._server is not None:
             self._server.finish()
@@ -63,22 +66,22 @@ class PortService(ABC):
     def _bind(self) -> socket.socket | None:
         try:
             bound = self._port(self._listen)
-        except OSError as fault:
+        except OSError as error:
             if not self._failed:
-                log.warning(f"{self.what} is not served", address=self._listen, why=os.strerror(fault.errno or 0))
+                log.warning(f"{self.what} is not served", address=self._listen, why=os.strerror(error.errno or 0))
             self._failed = True
-            self._tell(os.strerror(fault.errno or 0))
+            self._tell(os.strerror(error.errno or 0))
             return None
         self._tell("")
         return bound
 
     @abstractmethod
     def _tell(self, why: str) -> None:
-        """Let the status say why the port cannot be used; empty once it can."""
+        """Publish in the status why the port is unavailable. An empty reason clears the error."""
 
 
 class PageService(PortService):
-    """Serves the web page."""
+    """The service for the web page."""
 
     what = "the web page"
 
