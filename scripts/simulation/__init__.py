@@ -1,1 +1,4 @@
-"""A deterministic simulator: real engines and real frames on a network, disks, processes and clocks that follow from a seed."""
+"""A deterministic simulator that runs real protocol engines and the real codec on simulated networks, disks, processes and clocks.
+
+Every run is fully determined by its seed.
+"""

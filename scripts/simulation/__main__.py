@@ -5,7 +5,7 @@ import sys
 
 from scripts.simulation.cli import main
 
-signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # so that `scripts/simulate --log | head` ends quietly
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # so that `scripts/simulate --log | head` exits quietly
 try:
     sys.exit(main())
 except KeyboardInterrupt:

@@ -1,4 +1,4 @@
-"""The command line: one seed, or many in two processes; the last line is the trace."""
+"""The simulator's command line. It runs one seed, or many seeds in parallel, and prints the trace hash as the last line."""
 
 import argparse
 import hashlib
@@ -19,13 +19,16 @@ from store.limits import limit
 
 JOBS = 2
 ACTIONS = tuple(sorted({**USERS, **FAULTS, **MEMBERSHIP}))
-"""What users and faults do, by name."""
+"""The names of all user actions and faults."""
 _MOST_SEEDS = 100_000
 _MOST_SECONDS = 86_400
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Parse, run, report; returns the exit status: 0 if all held, 1 if not, 2 (or SystemExit with it) for what cannot be run."""
+    """Run the simulator and return the exit status.
+
+    The status is 0 if all invariants held and 1 if not. Invalid input gives 2, either as the result or through `SystemExit`.
+    """
     options = _parser().parse_args(arguments)
     if options.replay is not None:
         from scripts.simulation.replay import replay
@@ -48,28 +51,28 @@ def main(arguments: Sequence[str] | None = None) -> int:
         )
         for seed in range(options.seed, options.seed + options.seeds)
     ]
-    happened: Counter[str] = Counter()
-    whole = hashlib.sha256()
-    broken = 0
+    coverage: Counter[str] = Counter()
+    combined_hash = hashlib.sha256()
+    failed_seeds = 0
     for outcome in run_all(plans, 1 if options.log else options.jobs):
-        happened += outcome.happened
-        whole.update(bytes.fromhex(outcome.trace))
+        coverage += outcome.happened
+        combined_hash.update(bytes.fromhex(outcome.trace))
         if outcome.violation:
-            broken += 1
+            failed_seeds += 1
             print(f"seed {outcome.seed}: {outcome.violation}\n  again: {_again(options, outcome.seed)}", flush=True)
         elif options.seeds == 1 or options.verbose:
             print(_summary(outcome), flush=True)
-    print(table(happened))
-    never = missing(happened) if options.profile == "nightly" else []
-    if never:
-        print(f"never happened: {', '.join(never)}")
-    print(_verdict(len(plans), broken))
-    print(f"trace {outcome.trace if len(plans) == 1 else whole.hexdigest()}")
-    return 1 if broken or never else 0
+    print(table(coverage))
+    uncovered = missing(coverage) if options.profile == "nightly" else []
+    if uncovered:
+        print(f"never happened: {', '.join(uncovered)}")
+    print(_verdict(len(plans), failed_seeds))
+    print(f"trace {outcome.trace if len(plans) == 1 else combined_hash.hexdigest()}")
+    return 1 if failed_seeds or uncovered else 0
 
 
 def run_all(plans: Sequence[Plan], jobs: int = JOBS) -> Iterator[Outcome]:
-    """The outcomes, in the order of the plans, from at most so many processes."""
+    """Yield the result of each plan in order, using at most `jobs` processes."""
     jobs = min(jobs, len(plans), os.cpu_count() or 1)
     if jobs <= 1:
         yield from map(simulate, plans)
@@ -86,13 +89,14 @@ def _summary(outcome: Outcome) -> str:
 
 
 def _verdict(seeds: int, broken: int) -> str:
-    """How it went, in one line."""
+    """Return the one-line overall result."""
     if seeds == 1:
         return "1 seed: an invariant was broken" if broken else "1 seed: all invariants held"
     return f"{seeds} seeds: invariants were broken in {broken} of them" if broken else f"{seeds} seeds: all invariants held"
 
 
 def _again(options: argparse.Namespace, seed: int) -> str:
+    """Return the command that reproduces a seed with logging enabled."""
     words = ["./scripts/simulate", f"--seed {seed}", f"--nodes {options.nodes}", f"--steps {options.steps}"]
     if options.seconds:
         words.append(f"--seconds {options.seconds:g}")
@@ -106,14 +110,14 @@ def _again(options: argparse.Namespace, seed: int) -> str:
 
 
 class _Parser(argparse.ArgumentParser):
-    """Says in one line what is wrong."""
+    """An argument parser that reports an error in one line."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(2, f"{self.prog}: {message} (see --help)\n")
 
 
 def _whole(least: int, most: int) -> Callable[[str], int]:
-    """A whole number within these bounds."""
+    """Return an argparse type for integers from `least` to `most`."""
 
     def read(text: str) -> int:
         try:
@@ -147,20 +151,20 @@ def _actions(text: str) -> tuple[str, ...]:
 
 def _parser() -> argparse.ArgumentParser:
     parser = _Parser(prog="scripts/simulate", description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
-    parser.add_argument("--seed", type=_whole(0, 10**9), default=1, help="the first seed: everything follows from it")
+    parser.add_argument("--seed", type=_whole(0, 10**9), default=1, help="the first seed, which determines the whole run")
     parser.add_argument("--seeds", type=_whole(1, _MOST_SEEDS), default=1, help="how many seeds")
     parser.add_argument("--nodes", type=_whole(2, limit("members")), default=5, help="nodes at the start")
-    parser.add_argument("--steps", type=_whole(0, 1_000_000), default=60, help="how many things users and faults do")
+    parser.add_argument("--steps", type=_whole(0, 1_000_000), default=60, help="the number of user actions and faults")
     parser.add_argument(
         "--seconds", type=_seconds, default=0.0, help="simulated time of these steps (0: half a second each, less in a large cluster)"
     )
     parser.add_argument("--churn", action="store_true", help="nodes join, leave and are retired all the time")
     parser.add_argument(
-        "--without", type=_actions, default=(), metavar="A,B", help=f"leave out these actions of users and faults: {', '.join(ACTIONS)}"
+        "--without", type=_actions, default=(), metavar="A,B", help=f"omit these user actions and faults: {', '.join(ACTIONS)}"
     )
-    parser.add_argument("--profile", choices=("default", "nightly"), default="default", help="nightly: what never happens is a failure")
+    parser.add_argument("--profile", choices=("default", "nightly"), default="default", help="nightly: fail if a rare event never occurs")
     parser.add_argument("--jobs", type=_whole(1, 1_024), default=JOBS, help="processes")
-    parser.add_argument("--replay", type=Path, metavar="FILE", help="run the recording of an agent through an engine instead")
+    parser.add_argument("--replay", type=Path, metavar="FILE", help="replay an agent's recording instead of simulating")
     parser.add_argument("--log", action="store_true", help="a line for each event")
     parser.add_argument("-v", "--verbose", action="store_true", help="a line for each seed")
     return parser

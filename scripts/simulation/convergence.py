@@ -1,4 +1,4 @@
-"""The end of every story: all faults are over, and everybody who still belongs to the cluster must agree."""
+"""The final phase of every run: end all faults, then check that all remaining members converge."""
 
 from apply.config.model import build
 from apply.files.render import render
@@ -11,12 +11,12 @@ from scripts.simulation.world.world import SMALL, World
 from store.health.matrix import Reporter
 
 AGREE_WITHIN_MS = 90_000
-"""How soon after the last fault all must agree: connections are tried again every 5 s, and each second one peer is asked."""
+"""The time limit for convergence after the last fault. Connections are retried every 5 s, and anti-entropy asks one peer per second."""
 LOOK_AGAIN_MS = 5_000
 
 
 def calm(check: Checker) -> None:
-    """End all faults: the network is whole, disks work, stopped processes go on, those that are down start, clones are switched off."""
+    """End all faults: heal the network and the disks, resume or restart all processes, and destroy clones."""
     world = check.world
     world.calm = True
     world.net.calm()
@@ -42,10 +42,11 @@ def calm(check: Checker) -> None:
 
 
 def _cut_off(check: Checker) -> list[Machine]:
-    """The machines that no longer belong to the cluster, or that it can never reach again: an operator has to act, as users are told.
+    """Return the machines that have left the cluster or can never reach it again. The manual requires an admin to act in these cases.
 
-    A sponsor may be gone for ever before it could tell of whom it let in; all whom a node knows may have been retired meanwhile. Who
-    accepts each other is one cluster; the largest is the one that goes on, or of several that large the one that knows most.
+    For example, a sponsor may be lost before it announced a node that it admitted, or all peers that a node knows may have been
+    retired. Machines that accept each other form a connected component. The largest component survives, and a tie goes to the
+    component with the most edits.
     """
     world = check.world
     departed = check.departed()
@@ -53,27 +54,27 @@ def _cut_off(check: Checker) -> list[Machine]:
     accepts = {m.label: check.accepted_by(m) for m in members}
 
     def weight(labels: set[str]) -> tuple[int, int]:
-        held = 0
+        edits = 0
         for label in labels:
-            held |= world.machines[label].disk.known
-        return len(labels), held.bit_count()
+            edits |= world.machines[label].disk.known
+        return len(labels), edits.bit_count()
 
     best: set[str] = set()
-    left = {m.label: m for m in members}
-    while left:
-        found, queue = set(), [next(iter(left))]
+    unvisited = {m.label: m for m in members}
+    while unvisited:
+        component, queue = set(), [next(iter(unvisited))]
         while queue:
             label = queue.pop()
-            found.add(label)
-            one = left.pop(label)
-            both = [o.label for o in left.values() if o.member.actor in accepts[label] and one.member.actor in accepts[o.label]]
-            queue += [other for other in both if other not in queue]
-        best = max(best, found, key=weight)
+            component.add(label)
+            machine = unvisited.pop(label)
+            mutual = [o.label for o in unvisited.values() if o.member.actor in accepts[label] and machine.member.actor in accepts[o.label]]
+            queue += [other for other in mutual if other not in queue]
+        best = max(best, component, key=weight)
     return [m for m in world.members if m.label not in best]
 
 
 def _retire_the_dead(world: World) -> None:
-    """A damaged edit is given up only when every member has shown that it has no copy: an admin has to retire those that never will."""
+    """Retire destroyed members, as an admin must: a damaged edit is only abandoned once every member has shown that it has no copy."""
     admin = next((m for m in world.admins if not m.disk.damaged), None)
     if admin is not None and any(m.disk.damaged for m in world.participants):
         for member in admin.running.replica.registry.active:
@@ -82,54 +83,54 @@ def _retire_the_dead(world: World) -> None:
 
 
 def settle(check: Checker, within_ms: int = AGREE_WITHIN_MS) -> int:
-    """End all faults and wait until all agree; then check that nothing is missing. Returns how long it took, in simulated milliseconds."""
+    """End all faults, wait for convergence, and check that no edit was lost. Return the simulated milliseconds that it took."""
     calm(check)
     world = check.world
-    began = world.now
+    started = world.now
     while (reason := agreed(world)) is not None:
-        if world.now - began >= within_ms:
+        if world.now - started >= within_ms:
             raise Violation(2, "", f"{within_ms / 1000:.0f} s after the last fault {reason}", world.now)
         world.run(250)
-        if (world.now - began) % LOOK_AGAIN_MS == 0:
+        if (world.now - started) % LOOK_AGAIN_MS == 0:
             for machine in _cut_off(check):
-                world.destroy(machine)  # its membership ended, or was lost, with the last that was done
+                world.destroy(machine)  # the last actions ended its membership, or lost it
             _retire_the_dead(world)
             for machine in world.participants:
-                if machine.running.mesh.out:  # by an ending that fell, or is lost: it has to be started again
+                if machine.running.mesh.out:  # its removal was revoked or lost, so it needs a restart
                     world.crash(machine)
                     world.start(machine)
                 if any(other.gone and not machine.running.replica.knows(other.member.actor) for other in world.machines.values()):
-                    apply_config(machine, check, told=True)  # it may remember one that nobody knows: somebody has to say so
-    took = world.now - began
+                    apply_config(machine, check, told=True)  # it may be waiting for a member that no node knows, so an admin must confirm
+    elapsed = world.now - started
     check.health.steady_since = world.now
     check_equal(world)
     check.final()
-    return took
+    return elapsed
 
 
 def agreed(world: World) -> str | None:
-    """What the members do not agree on yet; None if they do."""
+    """Describe the first difference between the members, or return None if they have converged."""
     members = world.participants
     if len(members) < 2:
-        return None  # nobody is there to agree with
+        return None  # there is no other member to compare with
     first = members[0].running.replica.fold
     gone = [m.member.actor for m in world.machines.values() if m.gone and not m.clone]
     for machine in members:
         engine = machine.running
         if engine.replica.fold.clock != first.clock:
-            return f"{machine.label} has another clock"
+            return f"{machine.label} has a different clock"
         if engine.replica.fold.state_hash != first.state_hash:
-            return f"{machine.label} has another state"
+            return f"{machine.label} has a different state"
         if machine.disk.damaged:
             return f"{machine.label} has a damaged edit"
         if engine.member is None:
-            return f"{machine.label} is no member"
-        if any((found := engine.replica.registry.by_actor.get(actor)) is not None and found.active for actor in gone):
-            continue  # it may know of edits that a member has which is switched off: then it rightly takes nothing from its host
+            return f"{machine.label} is not a member"
+        if any((member := engine.replica.registry.by_actor.get(actor)) is not None and member.active for actor in gone):
+            continue  # it may know of edits that only a destroyed member has, and then correctly removes nothing from its host
         if not engine.caught_up:
             return f"{machine.label} is not caught up"
         if machine.host != in_effect(machine):
-            return f"{machine.label} has not applied it"
+            return f"{machine.label} has not applied the configuration"
     now = world.now
     pairs = [(a, b) for a in (members if len(members) <= SMALL else members[:8]) for b in members if a is not b]
     for a, b in pairs:
@@ -139,19 +140,19 @@ def agreed(world: World) -> str | None:
 
 
 def check_equal(world: World) -> None:
-    """What all members fold and render is the same, byte for byte."""
+    """Check that all members have the same configuration and conflicts, and render byte-identical files."""
     members = world.participants
     if not members:
         return
-    rendered = None
+    expected = None
     for machine in members:
-        fold = machine.running.replica.fold
+        registers = machine.running.replica.fold
         values = document(machine)
-        order = {key: won.rank for key in values if (won := fold.winner(key)) is not None}
-        model = build(values, order, fold.level)
+        order = {key: winner.rank for key in values if (winner := registers.winner(key)) is not None}
+        model = build(values, order, registers.level)
         files = {name: file.content for name, file in render(model, digest="0" * 64, tools_version=(0, 9, 4)).files.items()}
-        shown = (files, values, fold.conflicts)
-        if rendered is None:
-            rendered = shown
-        elif shown != rendered:
-            raise Violation(2, machine.label, "what it renders differs from what others render", world.now)
+        actual = (files, values, registers.conflicts)
+        if expected is None:
+            expected = actual
+        elif actual != expected:
+            raise Violation(2, machine.label, "its rendered files differ from those of the other members", world.now)

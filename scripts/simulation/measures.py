@@ -1,7 +1,7 @@
-"""Numbers from simulated time: how fast an edit reaches the last node, and what unchanged health costs.
+"""Measurements in simulated time: the propagation latency of an edit, and the traffic of an idle cluster.
 
-Disks take 1 to 3 ms for a transaction here (a solid-state disk's flush), links 1 to 5 ms one way. An edit counts as being on a node when
-that node has committed it.
+A transaction takes 1 to 3 ms here (the flush of an SSD), and a link takes 1 to 5 ms one way. An edit has reached a node when that
+node has committed it.
 """
 
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from store.replica.clocks import Dot
 
 @dataclass(frozen=True, slots=True)
 class Spread:
-    """Milliseconds from a user's write until the last node has it, over so many edits."""
+    """Statistics of the time from a user's write until the last node has committed it."""
 
     nodes: int
     edits: int
@@ -26,7 +26,7 @@ class Spread:
 
 @dataclass(frozen=True, slots=True)
 class Traffic:
-    """What each node sends on average while nothing changes, in bytes per second."""
+    """The average outgoing traffic per node while nothing changes, in bytes per second."""
 
     nodes: int
     seconds: int
@@ -34,7 +34,7 @@ class Traffic:
 
 
 def settled(nodes: int, *, seed: int = 1, within_ms: int = 120_000) -> World:
-    """A world in which every node sees every other one."""
+    """Start a world and run it until every node sees every other node as fresh."""
     world = World(seed, nodes)
     world.commit_ms = (1, 3)
     for machine in world.machines.values():
@@ -54,26 +54,26 @@ def _all_fresh(world: World) -> bool:
 
 
 def spread(nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, world: World | None = None) -> Spread:
-    """Write on random nodes, one edit after the other, and see when the last node has each."""
+    """Write edits on random nodes, one at a time, and measure how long each takes to reach the last node."""
     world = world or settled(nodes, seed=seed)
     world.net.loss = loss
     machines = list(world.machines.values())
     missing: dict[Dot, int] = {}
 
-    def heard(_: Machine, dot: Dot) -> None:
+    def on_durable(_: Machine, dot: Dot) -> None:
         missing[dot] = missing.get(dot, len(machines)) - 1
 
-    world.heard_edit = heard
+    world.heard_edit = on_durable
     times = []
     for number in range(edits):
         machine = world.random.choice(machines)
-        began = world.now
+        started = world.now
         request = world.edit(machine, {f"wwid/36005076801810523800000000000{number % 64:04x}": {"alias": f"lun-{number}"}})
         while request not in machine.accepted or missing[machine.accepted[request]]:
-            if world.now - began > 60_000:
-                raise RuntimeError(f"after 60 s {len(machines)} nodes still lack an edit")
+            if world.now - started > 60_000:
+                raise RuntimeError(f"after 60 s {len(machines)} nodes are still missing an edit")
             world.run(1)
-        times.append(world.now - began)
+        times.append(world.now - started)
         world.run(world.random.randint(20, 200))
     world.heard_edit = None
     world.net.loss = 0.0
@@ -81,13 +81,13 @@ def spread(nodes: int, *, edits: int = 100, loss: float = 0.0, seed: int = 1, wo
 
 
 def _quantile(values: Sequence[int], part: float) -> int:
-    """The value that this part of all do not exceed."""
+    """Return the smallest value that at least this fraction of the values do not exceed."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, max(0, -int(-part * len(ordered) // 1) - 1))]
 
 
 def idle_traffic(nodes: int, *, seconds: int = 30, seed: int = 1, world: World | None = None) -> Traffic:
-    """Let time pass in which nothing changes, and count what leaves each node, headers included."""
+    """Run an idle cluster and measure the bytes that each node sends, including headers."""
     world = world or settled(nodes, seed=seed)
     world.run(10_000)
     before = world.bytes_sent

@@ -1,8 +1,10 @@
-"""The transport within one process: the same port and the same promises, with a network between the ends that can be cut and reordered.
+"""An in-process `Transport` with the same guarantees as the real one, on a network that can be partitioned and reordered.
 
-Messages between two ends keep their order, as on one TCP connection. Across pairs, delivery is first in, first out; with a seed it is a
-random but repeatable interleaving. Nothing is delivered from within a call: either the owner steps the network, or it schedules its
-own steps through `later` (an event loop's `call_later`).
+Messages between two transports keep their order, as on a TCP connection. Across pairs, delivery is first in, first out, or a
+reproducible random interleaving if there is a seed.
+
+No event is delivered during a call. Either the owner steps the network, or the network schedules its own steps through `later` (an
+event loop's `call_later`).
 """
 
 import random
@@ -16,7 +18,7 @@ from store.errors import UnavailableError
 from store.limits import limit
 
 SEND_BUFFER_MESSAGES = 32
-"""On the way from one end to another; the sockets' own buffers on both sides come to this."""
+"""The maximum number of messages in flight in one direction. It matches the combined buffers of the real sockets on both sides."""
 RETRY_SECONDS = 0.05
 
 Later = Callable[[float, Callable[[], object]], object]
@@ -25,7 +27,7 @@ Lane = tuple[str, str]
 
 @dataclass(slots=True)
 class _Link:
-    """One end's connection to a peer."""
+    """A transport's outgoing connection to a peer."""
 
     endpoint: str
     up: bool = False
@@ -33,10 +35,12 @@ class _Link:
 
 @dataclass(slots=True)
 class Network:
-    """The wires between `MemoryTransport`s; an endpoint is any text that is used once.
+    """The network between `MemoryTransport` instances. An endpoint is any unique string.
 
-    seed: None delivers first in, first out; a number picks the next lane (ordered pair of ends) at random, repeatably.
-    later: calls a function after some seconds, as `loop.call_later` does; None leaves every step to the caller.
+    If `seed` is None, events are delivered first in, first out. Otherwise the next lane (an ordered pair of transports) is chosen
+    at random, reproducibly.
+
+    `later` calls a function after a delay in seconds, like `loop.call_later`. If it is None, the caller must step the network.
     """
 
     seed: int | None = None
@@ -53,17 +57,17 @@ class Network:
         self._random = random.Random(self.seed)
 
     def cut(self, a: str, b: str) -> None:
-        """Cut the wire between two keys, both ways: connections go down, what is under way is lost."""
+        """Disconnect two keys in both directions. Messages in flight are lost."""
         self.cut_one_way(a, b)
         self.cut_one_way(b, a)
 
     def cut_one_way(self, source: str, target: str) -> None:
-        """Cut only what `source` sends to `target`."""
+        """Disconnect only the direction from `source` to `target`."""
         self._cut.add((source, target))
         self._break((source, target))
 
     def heal(self, a: str, b: str) -> None:
-        """Mend the wire between two keys, both ways, and connect again."""
+        """Restore the network between two keys in both directions, and reconnect."""
         self._cut -= {(a, b), (b, a)}
         self.retry()
 
@@ -72,13 +76,13 @@ class Network:
         self.retry()
 
     def retry(self) -> None:
-        """Try every connection that is down once more: what passing time does for real sockets."""
-        for key, end in list(self._ends.items()):
-            for peer in list(end.links):
+        """Retry every connection that is down, as real sockets do over time."""
+        for key, transport in list(self._ends.items()):
+            for peer in list(transport.links):
                 self.connect(key, peer)
 
     def step(self) -> bool:
-        """Deliver one event. False: there was none."""
+        """Deliver one event. Return False if there was none."""
         while self._order:
             lane = self._next_lane()
             if self._deliver(lane, self._lanes[lane].popleft()):
@@ -86,7 +90,7 @@ class Network:
         return False
 
     def run(self, most: int = 100_000) -> int:
-        """Deliver until nothing is under way; returns how many events. RuntimeError past `most`: the ends chatter for ever."""
+        """Deliver events until none is in flight, and return their number. Raise `RuntimeError` after `max_events` (a livelock)."""
         for count in range(most):
             if not self.step():
                 return count
@@ -94,10 +98,10 @@ class Network:
 
     @property
     def under_way(self) -> int:
-        """Events not yet delivered."""
+        """The number of events that have not been delivered yet."""
         return len(self._order)
 
-    # What the ends use.
+    # The interface for `MemoryTransport`.
 
     def attach(self, end: "MemoryTransport") -> None:
         if any(other.endpoint == end.endpoint or other.key == end.key for other in self._ends.values()):
@@ -115,28 +119,28 @@ class Network:
             self._break((key, end.key))
 
     def connect(self, source: str, target: str) -> None:
-        """Bring the link up if its wire, its far end and that end's membership allow it; else try again later."""
+        """Bring the link up if the network allows it and the target exists and admits the source. Otherwise retry later."""
         link = self._ends[source].links[target]
         if link.up:
             return
-        far = self._ends.get(target)
-        if far is None or far.endpoint != link.endpoint or (source, target) in self._cut or not far.admits(source):
+        remote = self._ends.get(target)
+        if remote is None or remote.endpoint != link.endpoint or (source, target) in self._cut or not remote.admits(source):
             self._retry_later()
             return
         link.up = True
         self._put((source, target), PeerUp(target))
 
     def disconnect(self, source: str, target: str) -> None:
-        """Forget what is under way in one lane."""
+        """Drop the events in flight in one lane."""
         if self._lanes.pop((source, target), None):
             self._order = deque(lane for lane in self._order if lane != (source, target))
 
     def tell_down(self, source: str, target: str) -> None:
-        """Tell `source` that its connection to `target` is lost."""
+        """Notify `source` that its connection to `target` is lost."""
         self._put((source, target), PeerDown(target))
 
     def send(self, source: str, target: str, frames: Frames) -> bool:
-        """One message into its lane; False when that lane is full."""
+        """Queue one message. Return False if its lane is full."""
         if len(self._lanes.get((source, target), ())) >= SEND_BUFFER_MESSAGES:
             return False
         self._put((source, target), MessageReceived(source, *frames))
@@ -155,20 +159,20 @@ class Network:
         return self._order.popleft()
 
     def _deliver(self, lane: Lane, event: TransportEvent) -> bool:
-        # A lane is forgotten as soon as its source end or that end's link is gone, so whatever is still in it counts.
+        # A lane is dropped as soon as its source transport or link is removed, so every event that is still queued is valid.
         source, target = lane
         if not isinstance(event, MessageReceived):
             self._ends[source].sink(event)
             return True
-        far = self._ends.get(target)
-        if far is None or not far.admits(source):
+        remote = self._ends.get(target)
+        if remote is None or not remote.admits(source):
             return False
-        far.sink(event)
+        remote.sink(event)
         return True
 
     def _break(self, lane: Lane) -> None:
-        near = self._ends.get(lane[0])
-        link = near.links.get(lane[1]) if near is not None else None
+        local = self._ends.get(lane[0])
+        link = local.links.get(lane[1]) if local is not None else None
         if link is None or not link.up:
             return
         self.disconnect(*lane)
@@ -196,7 +200,7 @@ class Network:
 
 
 class MemoryTransport:
-    """The `Transport` of one end on a `Network`. `allowed(key)` is asked at each connection and for each message."""
+    """A `Transport` on a `MemoryNetwork`. `allowed(key)` is called for every connection and every message."""
 
     def __init__(self, network: Network, key: str, endpoint: str, allowed: Callable[[str], bool], sink: Sink) -> None:
         self.key = key
@@ -210,7 +214,7 @@ class MemoryTransport:
         network.attach(self)
 
     def admits(self, key: str) -> bool:
-        """Whether messages of `key` are taken."""
+        """Return whether messages from `key` are accepted."""
         return key not in self._removed and self._allowed(key)
 
     def add_peer(self, key: str, endpoint: str) -> None:
@@ -228,13 +232,13 @@ class MemoryTransport:
             self._network.disconnect(self.key, key)
 
     def remake(self, key: str) -> None:
-        """Connect to the peer anew. Unknown keys are ignored."""
+        """Reconnect to the peer. Unknown keys are ignored."""
         link = self.links.get(key)
         if link is not None:
             self._link_anew(key, link.endpoint)
 
     def send(self, key: str, frames: Frames) -> bool:
-        """See `Transport`. A frame above the limit `frame_bytes` is a fault of this program: ValueError."""
+        """See `Transport`. A frame that exceeds the `frame_bytes` limit is a bug, and raises `ValueError`."""
         if max(len(frame) for frame in frames) > limit("frame_bytes"):
             raise ValueError("a frame is longer than any peer accepts")
         link = self.links.get(key)

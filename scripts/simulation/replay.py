@@ -1,7 +1,7 @@
-"""The recording of an agent through an engine again: every input with what the engine asks for, and the trace.
+"""Replay of an agent's recording through an engine. It prints each input with its effects, and then the trace hash.
 
-What an input led to stands behind it: `>` messages to so many peers, `w` a commit, `W` a rebase, `n` a new epoch, `p` what readers see,
-`c` connect, `d` disconnect or connect anew, `a` an edit accepted, `r` one refused, `!` an alarm.
+The effects follow their input: `>` messages and the number of recipients, `w` a commit, `W` a checkpoint, `n` a new epoch, `p` a
+change published to readers, `c` connect, `d` disconnect or reconnect, `a` an accepted edit, `r` a rejected edit, `!` an alarm.
 """
 
 import sys
@@ -16,11 +16,11 @@ from gossip.wire.keys import verify
 from scripts.simulation.world.trace import LEGEND, Trace, describe
 from store.replica.edits import Verify
 
-EFFECTS = "> messages   w commit   W rebase   n new epoch   p news   c connect   d disconnect   a accepted   r refused   ! alarm"
+EFFECTS = "> messages   w commit   W checkpoint   n new epoch   p publish   c connect   d disconnect   a accepted   r refused   ! alarm"
 
 
 def replay(path: Path, *, verify_with: Verify = verify, line: Callable[[str], None] = print) -> int:
-    """Run the recording in the file and tell all of it; the last line is the trace. Returns the exit status: 2 if it is no recording."""
+    """Replay the recording at `path` and print it, ending with the trace hash. Return the exit status: 2 if the file is not a recording."""
     try:
         segments = load(path.read_bytes())
         line(f"{LEGEND}\n{EFFECTS}")
@@ -30,11 +30,11 @@ def replay(path: Path, *, verify_with: Verify = verify, line: Callable[[str], No
                 f"segment {number + 1} of {len(segments)}: {image.name}, epoch {image.epoch}, {len(image.log)} edits, {len(inputs)} inputs"
             )
             _run(number, image, inputs, trace, verify_with, line)
-    except OSError as fault:
-        print(f"scripts/simulate: {path}: {fault.strerror}", file=sys.stderr)
+    except OSError as error:
+        print(f"scripts/simulate: {path}: {error.strerror}", file=sys.stderr)
         return 2
-    except RecordingError as fault:
-        print(f"scripts/simulate: {path}: {fault}", file=sys.stderr)
+    except RecordingError as error:
+        print(f"scripts/simulate: {path}: {error}", file=sys.stderr)
         return 2
     line(f"trace {trace.hexdigest}")
     return 0
@@ -49,12 +49,12 @@ def _run(
         trace.event(now_ms, number, image.name, event)
         effects = engine.handle(event, now_ms)
         line(f"{now_ms:>12} {describe(event)}{_short(effects)}")
-    fold = engine.replica.fold
-    line(f"             {len(engine.replica)} edits, {len(fold.conflicts)} conflicts, state {fold.state_hash.hex()[:16]}")
+    registers = engine.replica.fold
+    line(f"             {len(engine.replica)} edits, {len(registers.conflicts)} conflicts, state {registers.state_hash.hex()[:16]}")
 
 
 def _short(effects: Iterable[Effect]) -> str:
-    """What the engine asks for, in a few characters."""
+    """Return a compact summary of an engine's effects."""
     words: list[str] = []
     sent: Counter[str] = Counter()
     for effect in effects:

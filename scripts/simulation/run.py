@@ -1,4 +1,4 @@
-"""One run: a world, users and faults for a while, then calm, and everybody must agree."""
+"""A single simulation run: random user actions and faults, followed by a fault-free phase in which the cluster must converge."""
 
 import gc
 import time
@@ -22,12 +22,15 @@ from store.replica.auth.members import Role
 from store.replica.feature_level import FIRST
 
 HUGE = 256
-"""Above so many nodes a simulated second takes seconds, and things happen faster."""
+"""Above this number of nodes, a simulated second takes several real seconds, so actions are scheduled closer together."""
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """What a run is. `seconds` is the simulated time that the steps are spread over; 0: half a second each, less in a large cluster."""
+    """The parameters of a run.
+
+    `seconds` is the simulated time over which the steps are spread. 0 means half a second per step, or less in a large cluster.
+    """
 
     seed: int
     nodes: int = 5
@@ -41,7 +44,7 @@ class Plan:
 
 @dataclass(slots=True)
 class Outcome:
-    """How a run ended. `violation` is empty if everything held."""
+    """The result of a run. `violation` is empty if all invariants held."""
 
     seed: int
     trace: str
@@ -56,7 +59,10 @@ class Outcome:
 
 @dataclass(frozen=True, slots=True)
 class Mix:
-    """Which actions a run takes and how often: each seed leaves out some kinds of faults, so that others show what they do alone."""
+    """The random configuration of a run: its actions, their weights, and the limits.
+
+    Each seed omits some kinds of faults, so that the effects of the others are also tested in isolation (swarm testing).
+    """
 
     actions: tuple[Action, ...]
     weights: tuple[int, ...]
@@ -65,7 +71,7 @@ class Mix:
     look_ms: int | None
     roles: dict[str, Role]
     old: int
-    """How many nodes begin with a program of an older version."""
+    """The number of nodes that start with an older version of Pathmesh."""
 
     @classmethod
     def of(cls, plan: Plan, random: Random) -> "Mix":
@@ -86,7 +92,7 @@ class Mix:
         if random.random() < 0.3:
             bounds |= {"snapshots_served": 1, "snapshot_bytes_per_second": 20_000}
         if plan.nodes > SMALL:
-            bounds = {}  # a large registry alone is beyond these
+            bounds = {}  # the member registry of a large cluster alone would exceed these limits
         collect_edits, look_ms = random.choice(((1, 500), (4, 1_000), (16, 2_000), (256, None)))
         roles = {}
         for n in range(4, plan.nodes + 1):
@@ -96,8 +102,8 @@ class Mix:
 
 
 def simulate(plan: Plan) -> Outcome:
-    """Run it. Never raises for what the product does wrong: that is in the outcome."""
-    began = time.perf_counter()
+    """Execute a run. A failure of the product is returned in the result instead of being raised."""
+    started = time.perf_counter()
     random = Random(f"{plan.seed}/plan")
     mix = Mix.of(plan, random)
     trace = Trace(plan.log)
@@ -109,17 +115,17 @@ def simulate(plan: Plan) -> Outcome:
             machine.speaks = random.randrange(FIRST, PROTOCOL_LEVEL)
         check = Checker(world)
         gc.collect()
-        gc.disable()  # next to nothing in a run is garbage in cycles, and looking for it takes a fifth of the time
+        gc.disable()  # a run creates almost no cyclic garbage, and scanning for it takes a fifth of the time
         try:
             _faulty(world, plan, mix, random)
             outcome.agreed_ms = settle(check)
             if plan.thorough:
                 world.run(STEADY_MS + 5_000)
                 check.final()
-        except Violation as fault:
-            outcome.violation = str(fault)
-        except Exception as fault:
-            outcome.violation = f"the simulation fails at {world.now} ms: {type(fault).__name__}: {fault}"
+        except Violation as error:
+            outcome.violation = str(error)
+        except Exception as error:
+            outcome.violation = f"the simulation fails at {world.now} ms: {type(error).__name__}: {error}"
             if plan.log is not None:
                 raise
         finally:
@@ -129,7 +135,7 @@ def simulate(plan: Plan) -> Outcome:
     outcome.simulated_ms = world.now
     outcome.edits = len(check.oracle.edits)
     outcome.happened = observed(world, check.oracle)
-    outcome.seconds = time.perf_counter() - began
+    outcome.seconds = time.perf_counter() - started
     return outcome
 
 

@@ -1,4 +1,4 @@
-"""A small vocabulary for stories about a cluster: what happens to which node, what users do, and what they must see."""
+"""A small API for scripted simulation tests: inject faults into specific nodes, act as a user, and inspect the result."""
 
 from collections.abc import Callable, Iterable, Mapping
 
@@ -19,7 +19,7 @@ LUN = "wwid/36005076801810523800000000000000"
 
 
 class Scenario:
-    """A cluster in which everybody sees everybody. All invariants are checked all the time; a wait that is in vain is a Violation."""
+    """A simulated cluster that starts fully connected. All invariants are checked continuously, and a timeout raises `Violation`."""
 
     def __init__(self, nodes: int, *, seed: int | str = 1, roles: Mapping[str, Role] | None = None, collect_edits: int = 0) -> None:
         self.world = World(seed, nodes, roles=roles)
@@ -27,7 +27,7 @@ class Scenario:
         self.world.collect_edits = collect_edits
         for machine in list(self.world.machines.values()):
             self.world.start(machine)
-        self.until(lambda: self.all_see(Reporter.FRESH), 10, "everybody sees everybody")
+        self.until(lambda: self.all_see(Reporter.FRESH), 10, "all nodes see each other")
 
     def __getitem__(self, name: str) -> Machine:
         return self.world.machines[name]
@@ -35,35 +35,35 @@ class Scenario:
     # -- time ---------------------------------------------------------------------------------------------------------
 
     def wait(self, seconds: float) -> None:
-        """Let time pass."""
+        """Advance simulated time."""
         self.world.run(int(seconds * 1_000))
 
     def until(self, condition: Callable[[], object], seconds: float, what: str) -> float:
-        """Let time pass until the condition holds; how many seconds that took."""
+        """Advance time until the condition holds, and return the seconds that it took."""
         return self.world.until(condition, int(seconds * 1_000), what, step_ms=50) / 1_000
 
     def agree(self, seconds: float = 30) -> float:
-        """End all faults, wait until all agree, check that nothing was lost; how many seconds it took."""
+        """End all faults, wait for convergence, and check that no edit was lost. Return the seconds that it took."""
         return settle(self.check, int(seconds * 1_000)) / 1_000
 
     # -- the network --------------------------------------------------------------------------------------------------
 
     def split(self, *sides: Iterable[str], loud: bool = False) -> None:
-        """Only nodes of one side reach each other."""
+        """Partition the network so that nodes only reach others on the same side."""
         for side in sides:
             self.world.wires.cut(Cut(Shape.BOTH, frozenset(side)), loud=loud)
 
     def one_way(self, side: Iterable[str], other: Iterable[str], shape: Shape = Shape.PORT) -> None:
-        """What goes from one side to the other is lost, or connections can only be made the other way."""
+        """Drop the packets from `side` to `other`, or block connections in that direction, depending on `shape`."""
         self.world.wires.cut(Cut(shape, frozenset(side), frozenset(other)), loud=True)
 
     def mend(self) -> None:
-        """The network is whole again."""
+        """End all partitions."""
         for cut in list(self.world.net.cuts):
             self.world.wires.mend(cut)
 
     def lose(self, share: float) -> None:
-        """From now on this share of all messages is lost."""
+        """Drop this fraction of all messages from now on."""
         self.world.net.loss = share
 
     # -- nodes --------------------------------------------------------------------------------------------------------
@@ -77,17 +77,17 @@ class Scenario:
             self.world.start(self[name])
 
     def stop(self, *names: str) -> None:
-        """As SIGSTOP."""
+        """Pause the processes, like SIGSTOP."""
         for name in names:
             self.world.pause(self[name])
 
     def suspend(self, *names: str) -> None:
-        """As a virtual machine that is stopped."""
+        """Pause the whole machines, like suspending a virtual machine."""
         for name in names:
             self.world.pause(self[name], suspended=True)
 
     def go_on(self, *names: str) -> None:
-        """End either."""
+        """Resume stopped or suspended nodes."""
         for name in names:
             self.world.resume(self[name])
 
@@ -95,53 +95,53 @@ class Scenario:
         self.world.save_copy(self[name])
 
     def restore(self, name: str, *, whole: bool) -> None:
-        """Kill it, put its backup back (the database alone, or the whole machine), start it."""
+        """Kill the node, restore its backup (only the database, or the whole machine), and restart it."""
         self.kill(name)
         self.world.restore(self[name], whole=whole)
         self.start(name)
 
     def wipe(self, name: str) -> None:
-        """Kill it, take its database away, start it: the guard file is still there."""
+        """Kill the node, delete its database, and restart it. The watermark file is kept."""
         self.kill(name)
         self.world.wipe(self[name])
         self.start(name)
 
     def clone(self, name: str) -> str:
-        """Start a second machine from an image of this one; returns what it is called here."""
+        """Start a second machine from an image of this one, and return its label."""
         twin = self.world.clone(self[name])
         self.world.start(twin)
         return twin.label
 
     def relay(self, name: str, author: Member, changes: Mapping[str, Options | None], seen: Disk | None = None) -> None:
-        """It passes on an edit that was signed with the keys of `author`, and dated back to `seen`."""
+        """Make the node relay an edit that is signed with the keys of `author` and backdated to the disk `seen`."""
         self.kill(name)
         self.world.smuggle(self[name], author, changes, seen)
         self.start(name)
 
     def end(self, name: str) -> None:
-        """Switch a machine off for ever."""
+        """Shut a machine down permanently."""
         self.world.destroy(self[name])
 
     # -- users --------------------------------------------------------------------------------------------------------
 
     def write(self, name: str, key: str, value: Options | None) -> None:
-        """Write one section (None: delete it) and wait until it is acknowledged."""
+        """Write one section, or delete it if `value` is None, and wait for the acknowledgement."""
         self._made(name, self.world.edit(self[name], {key: value}))
 
     def resolve(self, name: str, key: str, value: Options | None) -> None:
-        """Decide a conflict, naming all that is shown."""
-        shown = self[name].running.replica.fold.siblings(key)
-        self._made(name, self.world.edit(self[name], {key: value}, kind=RESOLVE, covers={key: tuple(s.dot for s in shown)}))
+        """Resolve a conflict, covering all siblings that the node has."""
+        siblings = self[name].running.replica.fold.siblings(key)
+        self._made(name, self.world.edit(self[name], {key: value}, kind=RESOLVE, covers={key: tuple(s.dot for s in siblings)}))
 
     def rotate(self, name: str) -> Rotation:
-        """Change its keys, and wait until it runs with the new ones."""
+        """Rotate the node's keys, and wait until it runs with the new ones."""
         rotation = Rotation(self.world, self[name])
         self._made(name, rotation.request)
         self.until(lambda: self[name].member == rotation.new, 5, f"{name} has new keys")
         return rotation
 
     def refused(self, name: str, key: str, value: Options | None) -> str:
-        """Write, and return the code with which it is refused."""
+        """Attempt a write that must be rejected, and return the error code."""
         request = self.world.edit(self[name], {key: value})
         self.until(lambda: request in self[name].rejected, 2, f"{name} refuses to write {key}")
         return self[name].rejected[request].code
@@ -152,7 +152,7 @@ class Scenario:
         if request in machine.rejected:
             raise Violation(1, name, f"a write is refused: {machine.rejected[request]}", self.world.now)
 
-    # -- what is seen -------------------------------------------------------------------------------------------------
+    # -- inspection ---------------------------------------------------------------------------------------------------
 
     def value(self, name: str, key: str) -> Options | None:
         return self[name].running.replica.fold.value(key)
@@ -164,7 +164,7 @@ class Scenario:
         return self[at].running.reporter(of, self[at].now(self.world.now))
 
     def all_see(self, standing: Reporter, *names: str) -> bool:
-        """Whether every running node sees these (all others) so."""
+        """Return whether every running node sees the named nodes (by default, all others) with this freshness."""
         up = self.world.up
         targets = names or tuple(machine.name for machine in self.world.members if not machine.retired)
         return all(self.sees(a.label, name) is standing for a in up for name in targets if name != a.name)

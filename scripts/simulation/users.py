@@ -1,4 +1,4 @@
-"""What users do: edits on any node, resolutions of conflicts, changes of the hosts' health, and members that come and go."""
+"""Random user actions: edits on any node, conflict resolutions, health changes and membership changes."""
 
 from collections.abc import Callable
 from random import Random
@@ -18,45 +18,45 @@ STATES = ("healthy", "degraded", "failed", "absent", "missing")
 
 
 def _writers(world: World) -> list[Machine]:
-    """The machines on which a user could write now."""
+    """Return the machines that can accept a write now."""
     return [m for m in world.up if not m.gone]
 
 
 def edit(world: World, random: Random) -> bool:
-    """One user changes, creates or deletes one section, or several."""
+    """Change, create or delete one or more sections on one node."""
     writers = _writers(world)
     if not writers:
         return False
     machine = random.choice(writers)
-    fold = machine.running.replica.fold
-    keys = [key for key in random.sample(KEYS, random.choice((1, 1, 1, 2, 3))) if not fold.in_conflict(key)]
+    registers = machine.running.replica.fold
+    keys = [key for key in random.sample(KEYS, random.choice((1, 1, 1, 2, 3))) if not registers.in_conflict(key)]
     changes: dict[str, Options | None] = {}
     for key in keys:
-        there = fold.value(key) is not None
-        changes[key] = None if there and random.random() < 0.35 else some_value(random, key, large=random.random() < 0.1)
+        exists = registers.value(key) is not None
+        changes[key] = None if exists and random.random() < 0.35 else some_value(random, key, large=random.random() < 0.1)
     if changes:
         world.edit(machine, changes)
     return bool(changes)
 
 
 def burst(world: World, random: Random) -> bool:
-    """One user writes many edits in a row."""
+    """Write many edits in a row on one node."""
     writers = _writers(world)
     if not writers:
         return False
     machine = random.choice(writers)
-    fold = machine.running.replica.fold
+    registers = machine.running.replica.fold
     for _ in range(random.randrange(5, 25)):
         if machine.engine is None:
             break
         key = random.choice(KEYS)
-        if not fold.in_conflict(key):
+        if not registers.in_conflict(key):
             world.edit(machine, {key: some_value(random, key, large=True)})
     return True
 
 
 def contest(world: World, random: Random) -> bool:
-    """Several users change the same section at about the same time."""
+    """Change the same section on several nodes concurrently."""
     writers = _writers(world)
     key = random.choice(KEYS)
     chosen = [m for m in random.sample(writers, min(3, len(writers))) if not m.running.replica.fold.in_conflict(key)]
@@ -66,23 +66,23 @@ def contest(world: World, random: Random) -> bool:
 
 
 def resolve(world: World, random: Random) -> bool:
-    """One user decides an open conflict, by what is shown to him."""
+    """Resolve an open conflict, based on the siblings that one node has."""
     for machine in random.sample(writers, len(writers)) if (writers := _writers(world)) else ():
-        fold = machine.running.replica.fold
-        open_keys = [key for key in fold.conflicts if key in KEYS]
+        registers = machine.running.replica.fold
+        open_keys = [key for key in registers.conflicts if key in KEYS]
         if not open_keys:
             continue
         key = random.choice(open_keys)
-        shown = fold.siblings(key)
-        named = shown if len(shown) < 3 or random.random() < 0.8 else shown[:2]  # one that came later is not on the page yet
-        value = random.choice(named).value if random.random() < 0.7 else some_value(random, key)
-        world.edit(machine, {key: value}, kind=RESOLVE, covers={key: tuple(s.dot for s in named)})
+        siblings = registers.siblings(key)
+        covered = siblings if len(siblings) < 3 or random.random() < 0.8 else siblings[:2]  # the user has not seen a later sibling
+        value = random.choice(covered).value if random.random() < 0.7 else some_value(random, key)
+        world.edit(machine, {key: value}, kind=RESOLVE, covers={key: tuple(s.dot for s in covered)})
         return True
     return False
 
 
 def upgrade(world: World, random: Random) -> bool:
-    """A node of an older version gets a later program, and starts again."""
+    """Upgrade a node that runs an older version, and restart it."""
     old = [m for m in world.machines.values() if m.speaks < PROTOCOL_LEVEL and not m.gone]
     if not old:
         return False
@@ -95,7 +95,7 @@ def upgrade(world: World, random: Random) -> bool:
 
 
 def raise_level(world: World, random: Random) -> bool:
-    """An admin raises the feature level, which needs that all members speak it."""
+    """Raise the feature level to the highest level that all members support."""
     level = min((m.speaks for m in world.machines.values() if not m.gone), default=PROTOCOL_LEVEL)
     admins = [m for m in world.admins if m.running.replica.fold.level < level]
     if not admins:
@@ -106,7 +106,7 @@ def raise_level(world: World, random: Random) -> bool:
 
 
 def confirm(world: World, random: Random) -> bool:
-    """An admin confirms what fell, so that hosts let go of it."""
+    """Confirm revoked edits as an admin, so that hosts stop keeping their settings."""
     admins = [m for m in world.admins if m.running.replica.unconfirmed]
     if admins:
         world.edit(random.choice(admins), {CONFIRMED_KEY: CONFIRMED})
@@ -115,7 +115,7 @@ def confirm(world: World, random: Random) -> bool:
 
 
 def health(world: World, random: Random) -> bool:
-    """The maps of one host change their state."""
+    """Change the state of some maps on one host."""
     machines = _writers(world)
     if not machines:
         return False
@@ -128,7 +128,7 @@ def health(world: World, random: Random) -> bool:
 
 
 def join(world: World, random: Random) -> bool:
-    """A sponsor lets a new node in; it starts empty, knowing only the members that the sponsor named."""
+    """Admit a new node through a sponsor. The node starts empty, and only knows the members that the sponsor listed."""
     admins = world.admins
     if not admins:
         return False
@@ -155,7 +155,7 @@ def _never(machine: Machine) -> None:
 def _when_accepted(
     world: World, machine: Machine, request: int, then: Callable[[], None], otherwise: Callable[[], None], tries: int = 400
 ) -> None:
-    """Look again and again whether a request was answered."""
+    """Poll a request, and call `then` if it is accepted, or `otherwise` if it is rejected or times out."""
     if request in machine.accepted:
         then()
     elif request in machine.rejected or tries == 0:
@@ -165,16 +165,16 @@ def _when_accepted(
 
 
 def retire(world: World, random: Random) -> bool:
-    """An admin retires a node, which may be down, cut off, or running."""
+    """Retire a node, which may be down, partitioned or running."""
     admins = world.admins
     members = [m for m in world.members if m.disk.epoch]
     if len(members) < 4 or len(admins) < 2:
         return False
     sponsor = random.choice(admins)
-    found = [m for m in members if m is not sponsor and m.name in sponsor.running.replica.registry.by_name]
-    if not found:
+    candidates = [m for m in members if m is not sponsor and m.name in sponsor.running.replica.registry.by_name]
+    if not candidates:
         return False
-    target = random.choice(found)
+    target = random.choice(candidates)
     registered = sponsor.running.replica.registry.by_name[target.name]
     if registered.actor != target.member.actor or not registered.active:
         return False
@@ -185,7 +185,7 @@ def retire(world: World, random: Random) -> bool:
 
 
 def _shut_out(world: World, machine: Machine) -> None:
-    """It is switched off some time after it was retired."""
+    """Mark the machine as retired, and schedule its shutdown."""
     world.happened["retired"] += 1
     machine.retired = True
     world.observer.shut_out(machine)
@@ -198,7 +198,7 @@ def _switch_off(world: World, machine: Machine) -> None:
 
 
 def leave(world: World, random: Random) -> bool:
-    """A node leaves of its own accord, and stops when others know."""
+    """Make a node leave voluntarily, and stop it once another member has the edit."""
     admins = world.admins
     if len(admins) < 3 or len(world.members) < 4:
         return False

@@ -1,1 +1,1 @@
-"""What must stay true of a cluster, whatever happens to it, and what must happen now and then."""
+"""Invariant checks for the simulated cluster, and coverage counters for rare events that must occur in some runs."""

@@ -1,11 +1,16 @@
-"""What must stay true, checked while a simulation runs. The numbers are those of the invariants in docs/protocol.md.
+"""The invariant checker that observes a running simulation. The numbers match the invariants in docs/protocol.md.
 
-1 an acknowledged edit is never lost; 2 who can talk converges; 3 conflicts are exactly the concurrent edits; 4 no dot names two edits;
-5 what was deleted or retired stays so; 6 health is never shown newer, healthier or younger than it is; 7 nothing makes an engine fail or
-grow; 8, 9 nothing is taken from a host for lack of knowledge.
+- 1: An acknowledged edit is never lost.
+- 2: Nodes that can communicate converge.
+- 3: Conflicts are exactly the concurrent edits.
+- 4: No dot identifies two edits.
+- 5: Deletions and retirements are permanent.
+- 6: Health is never shown as newer, healthier or more recent than it is.
+- 7: No input makes an engine fail or grow without bound.
+- 8 and 9: Nothing is removed from a host because of missing information.
 
-The checker knows what really happened (which edits each disk holds, when each beat was made) and compares it with what engines show and
-say.
+The checker knows the ground truth, such as the edits on each disk and the time of each heartbeat. It compares this with the state
+and the messages of the engines.
 """
 
 from collections import defaultdict
@@ -37,7 +42,7 @@ from store.limits import limit
 
 
 class Checker(BaseChecks):
-    """All checks of one world, from its beginning: in a small one after each event, in a large one each simulated second and by samples."""
+    """All checks for one world, from its start. A small world is checked after each event, a large one by sampling and once a second."""
 
     def __init__(self, world: World) -> None:
         super().__init__(world)
@@ -45,31 +50,31 @@ class Checker(BaseChecks):
         self.health = HealthChecks(world)
         self._dirty: dict[str, set[str]] = {}
         self._fetched: defaultdict[Machine, set[tuple[bytes, int]]] = defaultdict(set)
-        """The pieces of snapshots that each has asked for."""
+        """The snapshot chunks that each machine has requested."""
         self._set_back: set[Machine] = set()
         world.observer = self
         world.at(world.now + 1_000, self._second)
 
     def started(self, machine: Machine) -> None:
-        """A process began with what its disk holds."""
-        notes = self.notes[machine]
-        notes.unasked, notes.asked = [], {}
+        """Reset the expectations for a new process, and check the state that it loaded from disk."""
+        process = self.notes[machine]
+        process.unasked, process.asked = [], {}
         self._holds(machine, machine.disk.known)
         if self.everything:
             self.whole_state(machine)
         else:
-            notes.state = self.oracle.state(machine.disk.known)
+            process.state = self.oracle.state(machine.disk.known)
         self.health.started(machine)
 
     def hearing(self, machine: Machine, event: Event, frame: Frame | None) -> None:
-        """Note what a user can have seen, and how old the health is that the machine holds."""
+        """Record the causal past of a user's write, or the health streams before a frame is handled."""
         if isinstance(event, LocalEdit):
             self.asking(machine, event)
         elif frame is not None:
             self.health.arriving(machine, frame)
 
     def heard(self, machine: Machine, event: Event, frame: Frame | None) -> None:
-        """After a commit, what the engine shows must be what the edits that are durable now say."""
+        """After a commit, check that the engine's state matches the edits that are now durable."""
         if isinstance(event, Committed):
             keys = self.committed(machine, event.batch)
             if self.everything:
@@ -86,7 +91,7 @@ class Checker(BaseChecks):
             self.health.arrived(machine, frame)
 
     def asked(self, machine: Machine, effect: Effect) -> None:
-        """Judge what the engine asks for and says."""
+        """Check an effect of the engine."""
         match effect:
             case Commit():
                 self.committing(machine, effect.batch)
@@ -95,41 +100,41 @@ class Checker(BaseChecks):
             case Accepted():
                 self.accepted(machine, effect)
             case Rejected():
-                asked = self.notes[machine].asked.pop(effect.request, None)
-                if asked and asked.made and asked.made.bit & self.early:
+                request = self.notes[machine].asked.pop(effect.request, None)
+                if request and request.made and request.made.bit & self.early:
                     self.world.happened["commit failed after the push"] += 1
                     if effect.code != "outcome-unknown":
-                        self.fail(1, machine, f"request {effect.request} is refused, and others may have its edit")
+                        self.fail(1, machine, f"request {effect.request} is rejected, but peers may have its edit")
             case Alarm():
                 self._alarmed(machine, effect)
             case Publish():
                 self.health.published(machine, effect)
 
     def writing(self, machine: Machine, effect: Commit | Rebase) -> int:
-        """What the disk holds from now on."""
+        """Return the set of edits on the disk after this transaction."""
         if isinstance(effect, Commit):
             return self.persisting(machine, effect.batch)
         return self.rebased_to(machine, effect)
 
     def replaced(self, machine: Machine, before: Disk) -> None:
-        """Its identity may say two things under one number."""
+        """Record that the machine was rolled back, so it may reuse sequence numbers."""
         self.health.double(machine)
         self._set_back.add(machine)
         super().replaced(machine, before)
 
     def cloned(self, machine: Machine) -> None:
-        """So may this one."""
+        """Record that the machine was cloned, so it may reuse sequence numbers."""
         self.health.double(machine)
 
     def sending(self, machine: Machine, message: Message) -> Ages:
-        """Nothing in a message may be news that is not durable."""
+        """Check that a message reveals nothing that is not durable."""
         if isinstance(message, Delta):
             for raw in message.edits if self.everything else message.edits[:1]:
-                made = self.oracle.by_raw.get(raw)
-                # In a large cluster news is handed on while it goes to the disk: then it is durable at its author.
-                handed_on = made is not None and not self.everything and message.push and made.author != machine.label
-                where = self.durable if handed_on else machine.disk.known
-                if made is None or not where & made.bit:
+                edit = self.oracle.by_raw.get(raw)
+                # A large cluster forwards an edit while committing it. That is safe because the edit is durable at its author.
+                forwarded = edit is not None and not self.everything and message.push and edit.author != machine.label
+                durable = self.durable if forwarded else machine.disk.known
+                if edit is None or not durable & edit.bit:
                     self.fail(1, machine, "an edit is sent before it is durable")
             if message.health or message.beats:
                 return self.health.claims(machine, message)
@@ -140,31 +145,31 @@ class Checker(BaseChecks):
             if state is None or dict(message.clock) != self.oracle.clock_of(state):
                 self.fail(1, machine, "a digest tells of more or less than is durable")
         elif isinstance(message, Fetch) and message.id:
-            asked = (message.id, message.offset)
-            if asked in self._fetched[machine]:
+            chunk = (message.id, message.offset)
+            if chunk in self._fetched[machine]:
                 self.world.happened["bulk transfer resumed"] += 1
-            self._fetched[machine].add(asked)
+            self._fetched[machine].add(chunk)
         elif isinstance(message, Chunk) and message.wait_ms:
             self.world.happened["bulk transfer put off"] += 1
         return ()
 
     def _left_early(self, machine: Machine, made: Made) -> None:
-        """Only an edit of the documents may, and only on top of what is durable."""
+        """Check an edit that is sent before its commit. It must only change the documents, and its causal past must be durable."""
         if made.past & ~machine.disk.known or not all(map(in_document, made.changes)):
             self.fail(1, machine, "an edit is sent before it is durable")
         self.early |= made.bit
 
     def _alarmed(self, machine: Machine, alarm: Alarm) -> None:
-        """An operator is called: not for a clone where there is none (but who sends garbage for a hello is not known for what it is)."""
-        doubtful = self.world.happened["garbage sent"] or any(m.clone for m in self.world.machines.values())
-        if alarm.code in ("clone", "cloned") and not doubtful:
+        """Check for false clone and restore alarms. A peer whose hello is corrupted cannot be identified, so that is tolerated."""
+        clone_plausible = self.world.happened["garbage sent"] or any(m.clone for m in self.world.machines.values())
+        if alarm.code in ("clone", "cloned") and not clone_plausible:
             self.fail(4, machine, f"a false alarm: {alarm.message}")
         lost = self.ever.get(machine.member.actor, 0) & ~machine.disk.known
         if alarm.code == "restored" and "has edits of this node" in alarm.message and not lost and machine not in self._set_back:
             self.fail(4, machine, f"a false alarm: {alarm.message}")
 
     def _second(self) -> None:
-        """Every simulated second."""
+        """Run the periodic checks, once per simulated second."""
         self.world.at(self.world.now + 1_000, self._second)
         for label, keys in self._dirty.items():
             machine = self.world.machines[label]

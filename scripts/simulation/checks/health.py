@@ -1,4 +1,4 @@
-"""What engines show of each other's health and life (invariant 6)."""
+"""Checks of the health and the peer status that engines show for each other (invariant 6)."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -17,27 +17,27 @@ Life = tuple[bytes, int, int]
 Position = tuple[bytes, int, int]
 Content = Mapping[tuple[str, str], str]
 SAMPLE = 16
-"""In a large simulation one in so many messages and publications is looked into."""
+"""In a large simulation, only one in this many messages and publications is checked."""
 STEADY_MS = 20_000
-"""So long after the last fault nobody has a reason to call a running node offline."""
+"""This long after the last fault, no node may consider a running node offline."""
 
 
 @dataclass(slots=True)
 class Shown:
-    """What one machine's present process last showed, and what it was told."""
+    """The health state that a machine's current process last published or received."""
 
     own: object = None
-    """The head of its own stream."""
+    """The head of the machine's own stream."""
     standing: dict[str, Reporter] = field(default_factory=dict)
     positions: dict[str, tuple[bytes, tuple[int, int]]] = field(default_factory=dict)
     lag: dict[str, int] = field(default_factory=dict)
-    """By how much each stream's age is under-reported here at most."""
+    """The maximum amount by which this machine underestimates the age of each stream, in milliseconds."""
     before: dict[str, object] = field(default_factory=dict)
-    """The heads of the streams that a frame tells of, before the engine heard it."""
+    """The heads of the streams in an incoming frame, before the engine handled the frame."""
 
 
 class HealthChecks:
-    """Knows when each beat was really made, and what each stream really said."""
+    """Health checks against the true time of each heartbeat and the true content of each stream."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -45,23 +45,23 @@ class HealthChecks:
         self._shown: dict[Machine, Shown] = {}
         self.steady_since: int | None = None
         self.strict_liveness = False
-        """Nobody may call a running node offline, ever."""
+        """If set, no node may ever consider a running node offline."""
         self.doubled: frozenset[bytes] = frozenset()
-        """The identities whose streams may have been written twice: restored or cloned."""
+        """The identities that were restored or cloned, and whose streams may therefore have forked."""
         self._beats: dict[Life, int] = {}
         self._contents: dict[Position, list[Content]] = {}
         self._sampled = 0
 
     def fail(self, machine: Machine, text: str) -> None:
-        """Raise the violation."""
+        """Raise a `Violation` of invariant 6."""
         raise Violation(6, machine.label, text, self.world.now)
 
     def double(self, machine: Machine) -> None:
-        """From now on this identity may say two things under one number."""
+        """Allow this identity to reuse sequence numbers from now on."""
         self.doubled |= {machine.member.actor}
 
     def claims(self, machine: Machine, message: Delta) -> Ages:
-        """For each stream that the message tells an age of: by how much that age is too young."""
+        """Return, for each stream whose age is in the message, by how much that age is too low."""
         self._sampled += 1
         if not self.everything and self._sampled % SAMPLE:
             return ()
@@ -73,49 +73,49 @@ class HealthChecks:
             stream = streams.get(name)
             if stream is None:
                 continue
-            life = (stream.head.actor, stream.head.epoch, stream.head.beat)
-            made = self._beats.get(life)
-            if made is not None:
-                claims.append((name, life, self.world.now - made - age))
+            heartbeat = (stream.head.actor, stream.head.epoch, stream.head.beat)
+            sent_at = self._beats.get(heartbeat)
+            if sent_at is not None:
+                claims.append((name, heartbeat, self.world.now - sent_at - age))
         return tuple(claims)
 
     def started(self, machine: Machine) -> None:
-        """A process has shown nothing yet."""
+        """Reset the record for a new process."""
         self._shown[machine] = Shown()
         self.stepped(machine)
 
     def arriving(self, machine: Machine, frame: Frame) -> None:
-        """The engine is about to hear the frame."""
+        """Record the stream heads before the engine handles the frame."""
         if frame.ages:
             streams = machine.running.exchange.streams
             self._shown[machine].before = {name: streams[name].head for name, _, _ in frame.ages if name in streams}
 
     def arrived(self, machine: Machine, frame: Frame) -> None:
-        """A stream that became younger by this frame may be too young by its way on the wire, and by what it was too young before."""
+        """Check the ages that a frame updated. An age may only be too low by the frame's transit time plus the sender's own error."""
         if not frame.ages:
             return
-        streams, now, shown = machine.running.exchange.streams, self.world.now, self._shown[machine]
-        for name, life, missing in frame.ages:
+        streams, now, observed = machine.running.exchange.streams, self.world.now, self._shown[machine]
+        for name, heartbeat, sender_error in frame.ages:
             stream = streams.get(name)
-            if stream is None or stream.head is shown.before.get(name) or not stream.fresh:
+            if stream is None or stream.head is observed.before.get(name) or not stream.fresh:
                 continue
-            if (stream.head.actor, stream.head.epoch, stream.head.beat) != life:
+            if (stream.head.actor, stream.head.epoch, stream.head.beat) != heartbeat:
                 continue
-            lag = now - self._beats[life] - stream.age_ms(machine.now(now))
-            allowed = max(0, missing) + now - frame.sent_ms
+            lag = now - self._beats[heartbeat] - stream.age_ms(machine.now(now))
+            allowed = max(0, sender_error) + now - frame.sent_ms
             if lag > allowed + 1:
-                self.fail(machine, f"the health of {name} is taken for {lag - allowed} ms younger than it can be")
-            shown.lag[name] = max(lag, 0)
+                self.fail(machine, f"the health of {name} appears {lag - allowed} ms more recent than is possible")
+            observed.lag[name] = max(lag, 0)
 
     def stepped(self, machine: Machine) -> None:
-        """After each event: the machine's own stream may have moved."""
+        """Record any change to the machine's own stream. This is called after each event."""
         stream = machine.running.exchange.own.stream
         head = stream.head
         if head is self._shown[machine].own:
             return
         self._shown[machine].own = head
-        life = (head.actor, head.epoch, head.beat)
-        self._beats[life] = self.world.now
+        heartbeat = (head.actor, head.epoch, head.beat)
+        self._beats[heartbeat] = self.world.now
         position = (head.actor, head.epoch, head.seq)
         if position not in self._contents or machine.member.actor in self.doubled:
             content = {key: entry.cell.state for key, entry in stream.entries.items()}
@@ -124,7 +124,7 @@ class HealthChecks:
                 versions.append(content)
 
     def published(self, machine: Machine, effect: Publish) -> None:
-        """What readers see has changed."""
+        """Check the health and the peer statuses that the engine published."""
         if effect.health:
             self._sampled += 1
             if self.everything or self._sampled % SAMPLE == 0:
@@ -140,9 +140,9 @@ class HealthChecks:
             return
         head = stream.head
         versions = self._contents.get((head.actor, head.epoch, head.seq), ())
-        shown = {key: entry.cell.state for key, entry in stream.entries.items()}
-        if not any(shown == content for content in versions):
-            self.fail(machine, f"the cells of {name} at {head.epoch}.{head.seq} are none that it ever reported there")
+        cells = {key: entry.cell.state for key, entry in stream.entries.items()}
+        if not any(cells == content for content in versions):
+            self.fail(machine, f"the cells of {name} at {head.epoch}.{head.seq} were never reported by that node")
         positions = self._shown[machine].positions
         before = positions.get(name)
         if before is not None and before[0] == head.actor and head.content < before[1] and head.actor not in self.doubled:
@@ -151,10 +151,10 @@ class HealthChecks:
 
     def _standing(self, machine: Machine, name: str) -> None:
         engine, now = machine.running, self.world.now
-        standing = engine.reporter(name, machine.now(now))
+        freshness = engine.reporter(name, machine.now(now))
         before = self._shown[machine].standing.get(name)
-        self._shown[machine].standing[name] = standing
-        if standing is not Reporter.OFFLINE or before in (None, Reporter.OFFLINE, Reporter.UNHEARD, Reporter.LEFT):
+        self._shown[machine].standing[name] = freshness
+        if freshness is not Reporter.OFFLINE or before in (None, Reporter.OFFLINE, Reporter.UNHEARD, Reporter.LEFT):
             return
         self.world.happened["called offline"] += 1
         target = self.world.machines.get(name)
@@ -162,20 +162,20 @@ class HealthChecks:
             return
         steady = self.steady_since is not None and now - self.steady_since > STEADY_MS
         if steady or (self.strict_liveness and now - target.since_ms > 1_000):
-            self.fail(machine, f"it calls {name} offline, which runs")
+            self.fail(machine, f"{name} is shown as offline, but is running")
 
     def second(self) -> None:
-        """Every simulated second: nobody reads fresh whose last beat is too long ago."""
+        """Check, once per simulated second, that no node is shown as fresh whose last heartbeat is too old."""
         now = self.world.now
         observers = [m for m in self.world.machines.values() if m.up]
         if not self.everything and observers:
             observers = [observers[now // 1_000 % len(observers)]]
         for machine in observers:
             glance(self.world, machine)
-            engine, mine = machine.running, machine.now(now)
+            engine, local_now = machine.running, machine.now(now)
             for name, stream in engine.exchange.streams.items():
-                if name == machine.name or engine.reporter(name, mine) is not Reporter.FRESH:
+                if name == machine.name or engine.reporter(name, local_now) is not Reporter.FRESH:
                     continue
-                made = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
-                if made is not None and now - made > STALE_MS + self._shown[machine].lag.get(name, 0) + 5 and self.everything:
-                    self.fail(machine, f"{name} reads fresh, {now - made} ms after its last beat")
+                sent_at = self._beats.get((stream.head.actor, stream.head.epoch, stream.head.beat))
+                if sent_at is not None and now - sent_at > STALE_MS + self._shown[machine].lag.get(name, 0) + 5 and self.everything:
+                    self.fail(machine, f"{name} is shown as fresh {now - sent_at} ms after its last heartbeat")

@@ -1,11 +1,17 @@
-"""Which edits fall with their authors, from the rules as users are told them and from who had seen what. Sets of edits are bit masks.
+"""A reference model of revocation, derived from the documented rules and from causality. Sets of edits are bit masks.
 
-An edit falls if it has seen an ending of its author, if an eviction of its author has not seen it, or if the edit that let its author in
-falls. Only endings that have seen the third level do that, and only if they do not fall themselves. Of evictions that would fell each other
-that of the member with the older standing holds.
+An edit is revoked in any of these cases:
 
-A change of keys ends the old actor, and fells what it has not seen of it, but for another such change, and what that has seen if no
-ending is against it. A member keeps its standing through all its keys, and who retires one of its actors retires all.
+- It has seen a removal of its author.
+- An eviction of its author has not seen it.
+- The edit that admitted its author is revoked.
+
+A removal only revokes edits if it has seen feature level 3 and is not revoked itself. If evictions would revoke each other, the
+eviction by the more senior member applies.
+
+A key rotation removes the old actor, and revokes those of its edits that the rotation has not seen. Another rotation is exempt, and
+so are the edits which that rotation has seen, provided that no removal revokes it. A member keeps its seniority across rotations.
+Retiring one of a member's actors retires all of them.
 """
 
 from collections.abc import Iterator
@@ -18,7 +24,7 @@ FALLS_FROM = 3
 
 
 class End(NamedTuple):
-    """An edit that ends an actor, and lets edits fall."""
+    """An edit that removes an actor and can revoke its edits."""
 
     made: Made
     actor: bytes
@@ -27,30 +33,30 @@ class End(NamedTuple):
 
     @property
     def cuts(self) -> bool:
-        """Whether it takes back what it has not seen."""
+        """Whether the removal also revokes the edits that it has not seen."""
         return self.evicts or self.made.succession
 
     def fells(self, made: Made) -> bool:
-        """Whether an edit of the ended member falls by it."""
+        """Return whether this removal revokes the given edit of the removed member."""
         unseen = not self.made.past & made.bit and not (self.made.succession and made.succession)
         return made is not self.made and bool(made.past & self.made.bit or (self.cuts and unseen))
 
 
 class Endings:
-    """Who let whom in, and who ended whom."""
+    """The history of admissions and removals, which determines the revoked edits."""
 
     def __init__(self) -> None:
         self.strict: Known = 0
-        """The endings that let edits fall."""
+        """The set of removals that can revoke edits."""
         self._ends: list[End] = []
         self._admissions: dict[bytes, list[Made]] = {}
         self._ended: dict[bytes, Known] = {}
         self._first: dict[bytes, bytes] = {}
-        """For an actor that came by a change of keys, the one that its member began with."""
+        """Maps each actor that was created by a key rotation to the member's original actor."""
         self.admins: set[bytes] = set()
 
     def note(self, made: Made, level: int) -> None:
-        """Take a new edit, which has seen this level."""
+        """Record the admissions and removals in a new edit, which has seen the feature level `level`."""
         for key, value in made.changes.items():
             if not key.startswith("member/") or value is None or "actor" not in value:
                 continue
@@ -76,57 +82,63 @@ class Endings:
         return self._first.get(actor, actor)
 
     def _against(self, actor: bytes) -> list[End]:
-        line = self._line(actor)
-        return [end for end in self._ends if end.actor == actor or (end.retires and self._line(end.actor) == line)]
+        original = self._line(actor)
+        return [removal for removal in self._ends if removal.actor == actor or (removal.retires and self._line(removal.actor) == original)]
 
-    def out(self, actor: bytes, known: Known, fallen: Known) -> bool:
-        """Whether an ending of the actor counts, or all that let it in fell."""
-        admitted = known & sum(made.bit for made in self._admissions.get(actor, ()))
-        ended = self._ended.get(actor, 0) | sum({end.made.bit for end in self._against(actor)})
-        return bool(ended & known & ~fallen or (admitted and not admitted & ~fallen))
+    def out(self, actor: bytes, known: Known, revoked: Known) -> bool:
+        """Return whether the actor has a removal that is not revoked, or all of its admissions are revoked."""
+        admitted = known & sum(edit.bit for edit in self._admissions.get(actor, ()))
+        removals = self._ended.get(actor, 0) | sum({removal.made.bit for removal in self._against(actor)})
+        return bool(removals & known & ~revoked or (admitted and not admitted & ~revoked))
 
     def felling(self, made: Made, among: Known, known: Known) -> list[End]:
-        """Those of these endings by which the edit falls if they hold."""
+        """Return the removals in `among` that revoke the edit, assuming that they apply."""
         return [
-            end
+            removal
             for link in (self._chain(made) if among else ())
-            for end in self._against(link.owner)
-            if among & end.made.bit and end.fells(link) and not self._kept(link, end, known)
+            for removal in self._against(link.owner)
+            if among & removal.made.bit and removal.fells(link) and not self._kept(link, removal, known)
         ]
 
     def _kept(self, made: Made, end: End, known: Known) -> bool:
+        """Return whether an edit survives a key rotation, because another rotation that is not revoked has seen it."""
         if not end.made.succession or made.past & end.made.bit:
             return False
-        here = [other for other in self._against(made.owner) if known & other.made.bit]
-        return any(one.made.succession and one.made.past & made.bit and not any(two.fells(one.made) for two in here) for one in here)
+        present = [other for other in self._against(made.owner) if known & other.made.bit]
+        return any(
+            first.made.succession and first.made.past & made.bit and not any(second.fells(first.made) for second in present)
+            for first in present
+        )
 
     def holding(self, known: Known) -> Known:
-        """The endings in a set that let edits fall, and do not fall."""
-        ends = sorted((end.made for end in self._ends if known & end.made.bit), key=lambda m: (self._standing(m), not m.succession))
-        foes = {made: {end.made for end in self.felling(made, known, known)} for made in ends}
-        held, lost = 0, set[Made]()
-        while foes := {made: found - lost for made, found in foes.items() if made not in lost}:
-            reach = {made: _reached(made, foes) for made in foes}
-            first = next(made for made in foes if all(made in reach[other] for other in reach[made]))
-            held |= first.bit
-            lost = {first, *foes[first], *(made for made, found in foes.items() if first in found)}
-        return held
+        """Return the removals in a set that can revoke edits and are not revoked themselves."""
+        removals = sorted(
+            (removal.made for removal in self._ends if known & removal.made.bit), key=lambda m: (self._standing(m), not m.succession)
+        )
+        revokers = {edit: {removal.made for removal in self.felling(edit, known, known)} for edit in removals}
+        effective, decided = 0, set[Made]()
+        while revokers := {edit: against - decided for edit, against in revokers.items() if edit not in decided}:
+            reach = {edit: _reached(edit, revokers) for edit in revokers}
+            first = next(edit for edit in revokers if all(edit in reach[other] for other in reach[edit]))
+            effective |= first.bit
+            decided = {first, *revokers[first], *(edit for edit, against in revokers.items() if first in against)}
+        return effective
 
     def _chain(self, made: Made) -> Iterator[Made]:
-        """The edit, the one that let its author in, and so on up to the founding."""
+        """Yield the edit, then the edit that admitted its author, and so on back to the founding of the cluster."""
         yield made
-        seen = [other for other in self._admissions.get(made.owner, ()) if made.past & other.bit]
-        if seen:
-            yield from self._chain(seen[0] if len(seen) == 1 else min(seen, key=self._standing))
+        admissions = [other for other in self._admissions.get(made.owner, ()) if made.past & other.bit]
+        if admissions:
+            yield from self._chain(admissions[0] if len(admissions) == 1 else min(admissions, key=self._standing))
 
     def _standing(self, made: Made) -> list[tuple[int, bytes, bytes]]:
-        """How old the standing of its author is; the smaller, the older. Of those let in by one edit the smaller actor is the older."""
+        """Return a sort key for the author's seniority: smaller is more senior. Members admitted by one edit are ordered by actor."""
         chain = list(self._chain(made))[::-1]
-        return [(*by.rank, of.owner) for by, of in pairwise(chain[1:]) if not by.succession]
+        return [(*admission.rank, admitted.owner) for admission, admitted in pairwise(chain[1:]) if not admission.succession]
 
 
-def _reached(start: Made, foes: dict[Made, set[Made]]) -> set[Made]:
-    found = {start}
-    while more := {foe for made in found for foe in foes[made]} - found:
-        found |= more
-    return found
+def _reached(start: Made, revokers: dict[Made, set[Made]]) -> set[Made]:
+    reached = {start}
+    while more := {revoker for edit in reached for revoker in revokers[edit]} - reached:
+        reached |= more
+    return reached

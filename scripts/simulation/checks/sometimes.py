@@ -1,4 +1,4 @@
-"""What must happen now and then: rare paths of the protocol, counted, so that a simulation that never takes one is noticed."""
+"""Coverage counters ("sometimes" assertions) for rare protocol paths, which reveal when the simulation never reaches one."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -60,44 +60,44 @@ OBSERVED = (
 ALL = tuple(sorted({*FROM_COUNTERS.values(), *FROM_ALARMS.values(), *OBSERVED}))
 ELSEWHERE = {
     "guest": "only in clusters beyond a full mesh",
-    "clone passive": "all peers must reach the copy, for seconds: tests/simulation has the story",
+    "clone passive": "all peers must reach the clone for several seconds: see tests/simulation",
     "keys frozen": "damage on a disk is found by its signature first: tests/gossip/repair/test_divergence.py",
     "config behind": "all nodes here are of one version: tests/gossip/test_versions.py",
 }
-"""What random runs of a small cluster never come to, and why."""
+"""The events that random runs of a small cluster never reach, each with the reason."""
 
 
 def glance(world: World, machine: Machine) -> None:
-    """Note what can only be seen while it lasts."""
+    """Count the transient conditions that can only be observed while they last."""
     engine, now = machine.running, machine.now(world.now)
-    happened, liveness = world.happened, engine.liveness
-    happened["suspicion withheld"] += product_hooks.doubts_itself(engine)
-    happened["member flapping"] += any(liveness.flapping(name, now) for name in engine.mesh.watched)
-    happened["guest"] += not engine.mesh.view.full_mesh and any(peer.guest for peer in engine.peers.values())
+    coverage, detector = world.happened, engine.liveness
+    coverage["suspicion withheld"] += product_hooks.doubts_itself(engine)
+    coverage["member flapping"] += any(detector.flapping(name, now) for name in engine.mesh.watched)
+    coverage["guest"] += not engine.mesh.view.full_mesh and any(peer.guest for peer in engine.peers.values())
 
 
 def observed(world: World, oracle: Oracle) -> Counter[str]:
-    """How often each happened in this world, by what it counted and what the oracle knows."""
-    found: Counter[str] = Counter({name: world.happened[name] for name in OBSERVED})
+    """Return how often each event occurred in this world, according to its counters and the oracle."""
+    coverage: Counter[str] = Counter({name: world.happened[name] for name in OBSERVED})
     for machine in world.machines.values():
         counters = Counter(machine.counters)
         if machine.engine is not None:
             counters += machine.engine.counters
-            found["suspect refuted"] += machine.engine.liveness.refuted
+            coverage["suspect refuted"] += machine.engine.liveness.refuted
         for counter, name in FROM_COUNTERS.items():
-            found[name] += counters[counter]
+            coverage[name] += counters[counter]
     for code, name in FROM_ALARMS.items():
-        found[name] += world.happened[f"alarm {code}"]
-    found["conflict resolved"] += sum(1 for made in oracle.edits if made.kind == "resolve")
-    return +found
+        coverage[name] += world.happened[f"alarm {code}"]
+    coverage["conflict resolved"] += sum(1 for edit in oracle.edits if edit.kind == "resolve")
+    return +coverage
 
 
-def table(happened: Mapping[str, int]) -> str:
-    """All of them, with their numbers; what never happened is marked."""
+def table(coverage: Mapping[str, int]) -> str:
+    """Format the count of every event, marking those that never occurred."""
     width = max(map(len, ALL))
-    return "\n".join(f"{name:<{width}}  {happened.get(name, 0) or 'never'}" for name in ALL)
+    return "\n".join(f"{name:<{width}}  {coverage.get(name, 0) or 'never'}" for name in ALL)
 
 
-def missing(happened: Mapping[str, int]) -> list[str]:
-    """What never happened, and could have."""
-    return [name for name in ALL if name not in ELSEWHERE and not happened.get(name)]
+def missing(coverage: Mapping[str, int]) -> list[str]:
+    """Return the events that could have occurred but never did."""
+    return [name for name in ALL if name not in ELSEWHERE and not coverage.get(name)]

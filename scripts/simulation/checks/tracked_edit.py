@@ -1,4 +1,4 @@
-"""An edit as the checks know it: by a number, and with the set of those that its author had seen."""
+"""The oracle's representation of an edit: a sequence number, and the set of edits that its author had seen."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -13,8 +13,10 @@ Known = int
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Made:
-    """One edit as the oracle knows it. `lamport` is the number it carries, which must be greater than any in its past; `named` is what it
-    says it replaces."""
+    """An edit as the oracle tracks it.
+
+    `lamport` is its Lamport timestamp, which must exceed every timestamp in its past. `covers` lists the dots that it explicitly replaces.
+    """
 
     number: int
     dot: Dot
@@ -28,7 +30,7 @@ class Made:
     request: int
     owner: bytes
     succession: bool = False
-    """With it its owner goes on under other keys."""
+    """Whether the edit rotates its owner's keys."""
 
     @property
     def bit(self) -> Known:
@@ -36,11 +38,11 @@ class Made:
 
     @property
     def rank(self) -> tuple[int, bytes]:
-        """What decides among concurrent edits of one key."""
+        """The sort key that picks the winner among concurrent edits of a key."""
         return (self.lamport, self.dot.actor)
 
     def replaces(self, earlier: "Made", key: str) -> bool:
-        """Whether this edit of the key removes the value of the earlier one."""
+        """Return whether this edit overwrites the earlier edit's value of the key."""
         if not self.past >> earlier.number & 1:
             return False
         if self.kind == CHANGE:

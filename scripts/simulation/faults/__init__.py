@@ -1,4 +1,4 @@
-"""What goes wrong, by accident or on purpose: each fault by its name, with how often it is chosen."""
+"""Accidental and Byzantine faults. `FAULTS` maps the name of each fault to its action and its weight."""
 
 from scripts.simulation.faults.accidents import ACCIDENTS
 from scripts.simulation.faults.byzantine import TREASON

@@ -1,4 +1,7 @@
-"""What goes wrong: network, disks, processes, clocks, copies of machines. Each fault ends by itself, or at the end of the run."""
+"""Accidental faults of the network, disks, processes, clocks and machine images.
+
+Each fault ends after a random time, or at the end of the run.
+"""
 
 from random import Random
 
@@ -13,8 +16,8 @@ YEAR_MS = 365 * 86_400_000
 
 
 def _some_up(world: World, random: Random) -> Machine | None:
-    found = [m for m in world.up if not m.gone]
-    return random.choice(found) if len(found) > 1 else None
+    candidates = [m for m in world.up if not m.gone]
+    return random.choice(candidates) if len(candidates) > 1 else None
 
 
 # -- the network ------------------------------------------------------------------------------------------------------
@@ -26,7 +29,7 @@ def _cut(world: World, random: Random, cut: Cut, ms: int) -> None:
 
 
 def partition(world: World, random: Random) -> bool:
-    """Two sides, or one node and the rest."""
+    """Partition the cluster into two halves, or isolate one node."""
     labels = list(world.machines)
     side = random.sample(labels, random.choice((1, max(1, len(labels) // 2))))
     _cut(world, random, Cut(Shape.BOTH, frozenset(side)), random.randint(300, 15_000))
@@ -34,7 +37,7 @@ def partition(world: World, random: Random) -> bool:
 
 
 def one_way(world: World, random: Random) -> bool:
-    """Packets pass one way only, or connections can only be made one way."""
+    """Block packets, or new connections, in one direction only."""
     labels = list(world.machines)
     side = frozenset(random.sample(labels, max(1, len(labels) // 2)))
     other = None if random.random() < 0.5 else frozenset(random.sample(labels, 1))
@@ -44,7 +47,7 @@ def one_way(world: World, random: Random) -> bool:
 
 
 def flapping(world: World, random: Random) -> bool:
-    """The link between two nodes comes and goes."""
+    """Repeatedly break and restore the link between two nodes."""
     if len(world.machines) < 2:
         return False
     a, b = random.sample(list(world.machines), 2)
@@ -64,7 +67,7 @@ def _flap(world: World, cut: Cut) -> None:
 
 
 def weather(world: World, random: Random) -> bool:
-    """For a while messages are lost, repeated, late, out of order, refused."""
+    """Temporarily drop, duplicate, reorder, delay or refuse messages."""
     net = world.net
     match random.randrange(6):
         case 0:
@@ -84,7 +87,7 @@ def weather(world: World, random: Random) -> bool:
 
 
 def garbage(world: World, random: Random) -> bool:
-    """For a while peers send some messages that no version would, or one of them sends nothing else."""
+    """Temporarily corrupt a fraction of all messages, or all messages of one node."""
     if random.random() < 0.5:
         world.net.babbler = random.choice(list(world.machines))
     else:
@@ -97,7 +100,7 @@ def garbage(world: World, random: Random) -> bool:
 
 
 def disk_full(world: World, random: Random) -> bool:
-    """One disk takes nothing for a while."""
+    """Make all writes to one disk fail for a while."""
     machine = _some_up(world, random)
     if machine is None:
         return False
@@ -106,7 +109,7 @@ def disk_full(world: World, random: Random) -> bool:
 
 
 def disk_slow(world: World, random: Random) -> bool:
-    """One disk takes seconds for each transaction for a while."""
+    """Make each transaction on one disk take up to several seconds for a while."""
     machine = _some_up(world, random)
     if machine is None:
         return False
@@ -115,7 +118,7 @@ def disk_slow(world: World, random: Random) -> bool:
 
 
 def damaged_edit(world: World, random: Random) -> bool:
-    """One bit flips in an edit on one disk, in a value or in the signature, and its node starts with that."""
+    """Flip one bit in a value or the signature of a stored edit, and restart the node."""
     machine = _some_up(world, random)
     if machine is None or machine.writing or not machine.disk.rows or any(m.disk.damaged for m in world.members):
         return False
@@ -139,7 +142,7 @@ def _restart(world: World, machine: Machine) -> None:
 
 
 def crash(world: World, random: Random) -> bool:
-    """One process dies now, or amid one of its next events, and comes back later."""
+    """Crash one process, immediately or during one of its next events, and restart it later."""
     machine = _some_up(world, random)
     if machine is None:
         return False
@@ -154,19 +157,19 @@ def crash(world: World, random: Random) -> bool:
 
 def _revive(world: World, machine: Machine) -> None:
     if machine.engine is not None and machine.crash_at >= machine.events:
-        world.at(world.now + 1_000, _revive, world, machine)  # it has not died yet
+        world.at(world.now + 1_000, _revive, world, machine)  # the scheduled crash has not happened yet
     else:
         _restart(world, machine)
 
 
 def after_the_push(world: World, random: Random) -> bool:
-    """An edit leaves early; then its commit fails, or its author dies and is back at once. Soon that writes again."""
+    """Send an edit before its commit, then fail the commit or crash and restart the author. The author writes again soon afterwards."""
     machine, key = _some_up(world, random), random.choice(KEYS)
     if machine is None or machine.running.replica.fold.in_conflict(key):
         return False
     counters = machine.running.counters
     before = counters["edits_early"]
-    machine.guard.ceiling += 1  # as the agent makes room ahead
+    machine.guard.ceiling += 1  # the agent also reserves counters in advance
     world.edit(machine, {key: some_value(random, key)})
     if counters["edits_early"] == before or machine.engine is None:
         return True
@@ -192,7 +195,7 @@ def _write_again(world: World, machine: Machine, changes: Changes) -> None:
 
 
 def crash_all(world: World, random: Random) -> bool:
-    """The power fails everywhere."""
+    """Simulate a power failure on all machines."""
     machines = [m for m in world.machines.values() if m.engine is not None]
     for machine in machines:
         world.crash(machine)
@@ -201,11 +204,11 @@ def crash_all(world: World, random: Random) -> bool:
 
 
 def pause(world: World, random: Random) -> bool:
-    """One process, or several, are stopped for a while, or their whole machines."""
-    found = [m for m in world.up if not m.gone]
-    if len(found) < 2:
+    """Temporarily stop one or more processes, or suspend their machines."""
+    candidates = [m for m in world.up if not m.gone]
+    if len(candidates) < 2:
         return False
-    for machine in random.sample(found, random.choice((1, 1, 1, len(found) // 2))):
+    for machine in random.sample(candidates, random.choice((1, 1, 1, len(candidates) // 2))):
         world.pause(machine, suspended=random.random() < 0.5)
         world.at(
             world.now + random.choice((random.randint(50, 3_000), random.randint(3_000, 20_000))), _go_on, world, machine, machine.life
@@ -219,7 +222,7 @@ def _go_on(world: World, machine: Machine, life: int) -> None:
 
 
 def memory(world: World, random: Random) -> bool:
-    """One bit flips in one node's memory, in the hash of its state."""
+    """Flip one bit of a node's in-memory state hash."""
     machine = _some_up(world, random)
     if machine is None:
         return False
@@ -229,14 +232,14 @@ def memory(world: World, random: Random) -> bool:
 
 
 def wall_clock(world: World, random: Random) -> bool:
-    """One wall clock steps, by seconds to years."""
+    """Step one wall clock forwards or backwards, by an amount between a second and 20 years."""
     machine = random.choice(list(world.machines.values()))
     machine.wall_ms += random.choice((-1, 1)) * random.choice((1_000, 60_000, 86_400_000, YEAR_MS, 20 * YEAR_MS))
     return True
 
 
 def other_version(world: World, random: Random) -> bool:
-    """One node comes back with a version that speaks another protocol, and is put right later."""
+    """Restart one node with an incompatible protocol version, and revert that later."""
     machine = _some_up(world, random)
     if machine is None:
         return False
@@ -257,7 +260,7 @@ def _put_right(world: World, machine: Machine) -> None:
 
 
 def foreign_key(world: World, random: Random) -> bool:
-    """One node is started with the signing key of another, and later with its own."""
+    """Start one node with another node's signing key, and later with its own."""
     machine = _some_up(world, random)
     others = [m for m in world.members if machine is not None and m.name != machine.name]
     if machine is None or not others or machine.running.member is None:
@@ -272,20 +275,20 @@ def foreign_key(world: World, random: Random) -> bool:
 
 
 def save_copy(world: World, random: Random) -> bool:
-    """A backup of one machine is made."""
-    found = [m for m in world.machines.values() if not m.gone and m.disk.epoch]
-    if not found:
+    """Back up one machine."""
+    candidates = [m for m in world.machines.values() if not m.gone and m.disk.epoch]
+    if not candidates:
         return False
-    world.save_copy(random.choice(found))
+    world.save_copy(random.choice(candidates))
     return True
 
 
 def restore(world: World, random: Random) -> bool:
-    """One machine is put back to its backup: the database alone, or the whole machine. It may be alone for a while then."""
-    found = [m for m in world.machines.values() if m.copy is not None and not m.gone]
-    if not found:
+    """Restore the database, or the whole machine, from its backup. The node may then be isolated for a while."""
+    candidates = [m for m in world.machines.values() if m.copy is not None and not m.gone]
+    if not candidates:
         return False
-    machine = random.choice(found)
+    machine = random.choice(candidates)
     if machine.engine is not None:
         world.crash(machine)
     world.restore(machine, whole=random.random() < 0.5)
@@ -298,10 +301,10 @@ def restore(world: World, random: Random) -> bool:
 
 
 def forget_early(world: World, random: Random) -> bool:
-    """One disk forgets a deletion that conflicts with a value, as an old fault of the program could have made it do."""
-    for machine in random.sample(found, len(found)) if (found := [m for m in world.members if m.disk.base is not None]) else ():
+    """Remove from one checkpoint a deletion that conflicts with a value, as a bug in an older version could have done."""
+    for machine in random.sample(eligible, len(eligible)) if (eligible := [m for m in world.members if m.disk.base is not None]) else ():
         if machine.engine is not None and product_hooks.without_a_deletion(machine.disk.base, machine.disk.rows) is not None:
-            world.crash(machine)  # which may finish a transaction: so look again
+            world.crash(machine)  # the crash may complete a transaction, so check again
         forgotten = None if machine.engine is not None else product_hooks.without_a_deletion(machine.disk.base, machine.disk.rows)
         if forgotten is not None:
             machine.disk.base, dot = forgotten
@@ -312,11 +315,11 @@ def forget_early(world: World, random: Random) -> bool:
 
 
 def wipe(world: World, random: Random) -> bool:
-    """One database is lost; its node is still a member."""
-    found = [m for m in world.machines.values() if not m.gone and not m.clone and m.disk.epoch]
-    if len(found) < 3:
+    """Delete one node's database. The node remains a member."""
+    candidates = [m for m in world.machines.values() if not m.gone and not m.clone and m.disk.epoch]
+    if len(candidates) < 3:
         return False
-    machine = random.choice(found)
+    machine = random.choice(candidates)
     if machine.engine is not None:
         world.crash(machine)
     world.wipe(machine)
@@ -325,11 +328,11 @@ def wipe(world: World, random: Random) -> bool:
 
 
 def clone(world: World, random: Random) -> bool:
-    """An image of one machine is started beside it, and switched off again later."""
-    found = [m for m in world.members if not m.retired and m.disk.epoch]
-    if not found or any(m.clone and not m.gone for m in world.machines.values()):
+    """Start a clone of one machine alongside the original, and destroy it later."""
+    candidates = [m for m in world.members if not m.retired and m.disk.epoch]
+    if not candidates or any(m.clone and not m.gone for m in world.machines.values()):
         return False
-    machine = random.choice(found)
+    machine = random.choice(candidates)
     twin = world.clone(machine)
     world.start(twin)
     world.at(world.now + random.randint(3_000, 15_000), _end_clone, world, twin)

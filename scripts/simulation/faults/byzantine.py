@@ -1,4 +1,4 @@
-"""Members that cannot be trusted, and what admins do about them."""
+"""Byzantine faults: malicious members, and the evictions with which admins respond."""
 
 from collections.abc import Mapping
 from random import Random
@@ -17,12 +17,12 @@ Changes = Mapping[str, Options | None]
 
 
 def ending(member: Member, *, evicted: bool) -> Changes:
-    """What retires a member, or evicts it."""
+    """Return the changes that retire or evict a member."""
     return {MEMBER_PREFIX + member.name: ended_value(member, evicted=evicted)}
 
 
 def _fellows(world: World, machine: Machine) -> list[Machine]:
-    """The others that run, and that this one takes for members."""
+    """Return the other running machines that this machine considers active members."""
     active = {member.actor for member in machine.running.replica.registry.active}
     return [m for m in world.participants if m is not machine and m.up and m.member.actor in active and m.running.member is not None]
 
@@ -34,9 +34,12 @@ def _apart(world: World, random: Random, *side: Machine) -> None:
 
 
 def traitor(world: World, random: Random) -> bool:
-    """A member does harm and is evicted (retired, before the level for that). It writes on, and another member passes that on."""
-    judge = random.choice(admins) if (admins := world.admins) else None
-    if judge is None or len(others := _fellows(world, judge)) < 3:
+    """Make a member misbehave and get evicted, or retired if the feature level has no evictions.
+
+    The member keeps signing edits afterwards, and another member relays them.
+    """
+    admin = random.choice(admins) if (admins := world.admins) else None
+    if admin is None or len(others := _fellows(world, admin)) < 3:
         return False
     role = random.choice(sorted({m.member.role for m in others}))
     culprit = random.choice([m for m in others if m.member.role is role])
@@ -47,7 +50,7 @@ def traitor(world: World, random: Random) -> bool:
         _apart(world, random, culprit, relay)
     for _ in range(limit("allowance") + 10 if role is Role.OBSERVER and world.small else 5):
         world.at(world.now + random.randrange(2_000), _harm, world, random, culprit, victim)
-    world.at(world.now + random.randrange(3_000), _evict, world, judge, culprit)
+    world.at(world.now + random.randrange(3_000), _evict, world, admin, culprit)
     world.at(world.now + random.randint(1_000, 9_000), _write_on, world, random, culprit.member, relay, victim)
     world.at(world.now + 10_000, world.destroy, culprit)
     return True
@@ -59,7 +62,7 @@ def _evict(world: World, judge: Machine, culprit: Machine) -> None:
 
 
 def _misdeed(world: World, random: Random, author: Member, victim: Machine) -> tuple[Changes, Member]:
-    """Something that is within the role's rights, and as whom the traitor goes on."""
+    """Return a malicious change that the author's role permits, and the identity under which the attacker continues."""
     if author.role is Role.OBSERVER:
         return {MEMBER_PREFIX + author.name: member_value(author) | {"padding": "x" * random.randrange(200)}}, author
     if author.role is Role.EDITOR or random.random() < 0.6:
@@ -68,10 +71,10 @@ def _misdeed(world: World, random: Random, author: Member, victim: Machine) -> t
     if random.random() < 0.4:
         world.happened["traitor retires another"] += 1
         return ending(victim.member, evicted=False), author
-    friend = fake_keys.member(f"x{len(world.machines)}")
-    world.add(friend).gone = True  # no more than keys in the traitor's hands
+    puppet = fake_keys.member(f"x{len(world.machines)}")
+    world.add(puppet).gone = True  # not a real machine, only keys that the attacker controls
     world.happened["traitor lets an admin in"] += 1
-    return {MEMBER_PREFIX + friend.name: member_value(friend)}, friend
+    return {MEMBER_PREFIX + puppet.name: member_value(puppet)}, puppet
 
 
 def _harm(world: World, random: Random, culprit: Machine, victim: Machine) -> None:
@@ -91,19 +94,19 @@ def _write_on(world: World, random: Random, author: Member, relay: Machine, vict
 
 
 def duel(world: World, random: Random) -> bool:
-    """Two admins write and evict each other, each with another member on its side."""
+    """Make two admins write and evict each other across a partition, each with another member on its side."""
     admins = [m for m in world.admins if not m.retired and m.running.replica.fold.level >= TRUST]
     if len(admins) < 2:
         return False
-    one, other = random.sample(admins, 2)
-    fellows = _fellows(world, one)
-    if len(fellows) < 3 or other not in fellows or one not in _fellows(world, other):
+    first, second = random.sample(admins, 2)
+    peers = _fellows(world, first)
+    if len(peers) < 3 or second not in peers or first not in _fellows(world, second):
         return False
-    _apart(world, random, one, random.choice([m for m in fellows if m is not other]))
-    for judge, culprit in ((one, other), (other, one)):
+    _apart(world, random, first, random.choice([m for m in peers if m is not second]))
+    for admin, culprit in ((first, second), (second, first)):
         key = random.choice(KEYS)
-        world.edit(judge, {key: some_value(random, key)})
-        _evict(world, judge, culprit)
+        world.edit(admin, {key: some_value(random, key)})
+        _evict(world, admin, culprit)
     world.happened["admins evict each other"] += 1
     return True
 

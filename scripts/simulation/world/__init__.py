@@ -1,1 +1,1 @@
-"""A cluster in virtual time: machines with disks, the network between them, and real engines. It judges nothing."""
+"""The simulated environment: machines, disks and a network in virtual time, running real engines. The checks are a separate package."""

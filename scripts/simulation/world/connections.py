@@ -1,4 +1,4 @@
-"""Connections between machines: made, refused, lost, and what happens to frames on them."""
+"""Simulated connections between machines: connecting, refusing, disconnecting and delivering frames."""
 
 from collections.abc import Callable, Sequence
 
@@ -15,44 +15,44 @@ from scripts.simulation.world.trace import frame_digest
 
 
 class Wires:
-    """Every machine has a link of its own to each peer: what it sends leaves on that, and comes to the peer's one socket."""
+    """All connections of a world. Each machine sends on its own link to each peer, and receives on a single socket."""
 
-    def __init__(self, ground: Ground, hear: Callable[[Machine, Arrived], None]) -> None:
-        """`hear` gives an event to a machine's engine."""
-        self._ground = ground
-        self._hear = hear
+    def __init__(self, world: Ground, deliver: Callable[[Machine, Arrived], None]) -> None:
+        """`deliver` passes an event to a machine's engine."""
+        self._ground = world
+        self._hear = deliver
 
     def cut(self, cut: Cut, *, loud: bool) -> None:
-        """Break the network. A loud break is noticed at once, a silent one when the kernel gives up waiting for answers."""
-        ground = self._ground
-        ground.net.cuts.append(cut)
-        ground.trace.note(ground.now, "", "*", f"cut: {cut.shape.value}: {' '.join(sorted(cut.side))[:80]}")
-        for machine in ground.machines.values():
+        """Start a partition. A `loud` partition is detected immediately, and a silent one after the TCP timeout."""
+        world = self._ground
+        world.net.cuts.append(cut)
+        world.trace.note(world.now, "", "*", f"cut: {cut.shape.value}: {' '.join(sorted(cut.side))[:80]}")
+        for machine in world.machines.values():
             for link in machine.links.values():
                 if link.up and cut.severs(machine.label, link.target):
-                    wait = ground.random.randint(1, 5) if loud else DEAD_AFTER_MS + ground.random.randint(0, 500)
-                    ground.later(wait, machine, self._severed, machine, link, link.generation)
+                    wait = world.random.randint(1, 5) if loud else DEAD_AFTER_MS + world.random.randint(0, 500)
+                    world.later(wait, machine, self._severed, machine, link, link.generation)
 
     def _severed(self, machine: Machine, link: Link, generation: int) -> None:
         if link.up and link.generation == generation and self._ground.net.severs(machine.label, link.target):
             self.link_lost(machine, link, 0)
 
     def mend(self, cut: Cut) -> None:
-        """End one cut; what was handed to connections that still stand arrives."""
-        ground = self._ground
-        if cut not in ground.net.cuts:
+        """End a partition, and deliver the frames that were queued on connections that survived it."""
+        world = self._ground
+        if cut not in world.net.cuts:
             return
-        ground.net.cuts.remove(cut)
-        ground.trace.note(ground.now, "", "*", "mended")
-        for machine in ground.machines.values():
+        world.net.cuts.remove(cut)
+        world.trace.note(world.now, "", "*", "mended")
+        for machine in world.machines.values():
             for link in machine.links.values():
-                if link.stuck and link.up and not ground.net.drops(machine.label, link.target):
+                if link.stuck and link.up and not world.net.drops(machine.label, link.target):
                     stuck, link.stuck = link.stuck, []
                     for frame in stuck:
                         self._launch(machine, link, frame)
 
     def link_lost(self, machine: Machine, link: Link, ms: int) -> None:
-        """The connection breaks; its owner hears of it and connects anew."""
+        """Break a connection. After `ms`, its owner is notified and starts to reconnect."""
         link.reset()
         link.retry_ms = RETRY_MS[0]
         self._ground.later(ms, machine, self._hear, machine, Arrived(PeerDown(link.key)))
@@ -72,15 +72,15 @@ class Wires:
         self._hear(machine, Arrived(PeerUp(link.key)))
 
     def _reachable(self, machine: Machine, key: str) -> Machine | None:
-        ground = self._ground
-        found = [
+        world = self._ground
+        candidates = [
             peer
-            for peer in ground.by_key.get(key, ())
-            if peer is not machine and peer.engine is not None and not peer.paused and not ground.net.severs(machine.label, peer.label)
+            for peer in world.by_key.get(key, ())
+            if peer is not machine and peer.engine is not None and not peer.paused and not world.net.severs(machine.label, peer.label)
         ]
-        if not found:
+        if not candidates:
             return None
-        target = found[0] if len(found) == 1 else ground.random.choice(found)
+        target = candidates[0] if len(candidates) == 1 else world.random.choice(candidates)
         if target.running.allowed(machine.key):
             return target
         if target.running.concerns(machine.key):
@@ -88,30 +88,30 @@ class Wires:
         return None
 
     def send(self, machine: Machine, effect: Send) -> list[Effect]:
-        ground = self._ground
+        world = self._ground
         message, engine = effect.message, machine.running
-        answers: list[Effect] = []
+        effects: list[Effect] = []
         frame: Frame | None = None
         for key in effect.keys:
             link = machine.links.get(key)
-            if link is None or not link.up or not ground.net.accepts(link):
+            if link is None or not link.up or not world.net.accepts(link):
                 refused = SendRefused(key, message)
-                ground.trace.event(ground.now, machine.index, machine.label, refused)
-                answers += engine.handle(refused, machine.now(ground.now))
+                world.trace.event(world.now, machine.index, machine.label, refused)
+                effects += engine.handle(refused, machine.now(world.now))
                 continue
             if frame is None:
                 frame = self._frame(machine, effect)
-            ground.bytes_sent += len(frame.frames[1]) + len(frame.frames[0])
-            ground.sent[type(message).__name__] += 1
-            if ground.net.cuts and ground.net.drops(machine.label, link.target):
+            world.bytes_sent += len(frame.frames[1]) + len(frame.frames[0])
+            world.sent[type(message).__name__] += 1
+            if world.net.cuts and world.net.drops(machine.label, link.target):
                 link.under_way += 1
                 link.stuck.append(frame)
             else:
                 self._launch(machine, link, frame, counted=False)
-        return answers
+        return effects
 
     def deliver(self, machine: Machine, old_key: str, key: str, messages: Sequence[Message]) -> None:
-        """As `gossip.wire.key_announce`: one short connection under a former key, of which the machine's own engine knows nothing."""
+        """Send messages on a short connection under a former key, bypassing the machine's engine, like `gossip.wire.key_announce`."""
         net = self._ground.net
         for target in self._ground.by_key.get(key, ()):
             for message in messages:
@@ -124,9 +124,9 @@ class Wires:
                     self._hear(target, Arrived(MessageReceived(old_key, *product_hooks.encode(machine.running, message))))
 
     def _frame(self, machine: Machine, effect: Send) -> Frame:
-        ground = self._ground
+        world = self._ground
         message = effect.message
-        ages = ground.observer.sending(machine, message)
+        ages = world.observer.sending(machine, message)
         if isinstance(message, Hello) and machine.version_shift:
             message = Hello(
                 message.cluster, message.name, message.actor, message.version_min + machine.version_shift,
@@ -134,34 +134,34 @@ class Wires:
             )  # fmt: skip
         try:
             frames = product_hooks.encode(machine.running, message)
-        except codec.BadMessage as fault:
-            raise Violation(7, machine.label, f"a message that no peer takes: {fault}", ground.now) from fault
-        if ground.net.babbler == machine.label or (ground.net.garbage and ground.net.random.random() < ground.net.garbage):
+        except codec.BadMessage as error:
+            raise Violation(7, machine.label, f"a message that no peer takes: {error}", world.now) from error
+        if world.net.babbler == machine.label or (world.net.garbage and world.net.random.random() < world.net.garbage):
             frames = self._spoiled(frames)
             ages = ()
-        return Frame(frames, frame_digest(*frames), ground.now, message, ages)
+        return Frame(frames, frame_digest(*frames), world.now, message, ages)
 
     def _spoiled(self, frames: tuple[bytes, bytes]) -> tuple[bytes, bytes]:
-        """What a faulty peer of this or another version could send in its place."""
-        ground = self._ground
-        ground.happened["garbage sent"] += 1
+        """Return corrupted frames, as a faulty peer of this or another version could send them."""
+        world = self._ground
+        world.happened["garbage sent"] += 1
         header, body = frames
-        draw = ground.net.random.random()
+        draw = world.net.random.random()
         if draw < 0.4:
-            return header[:6] + bytes((200,)) + header[7:], body  # a class of a later version
+            return header[:6] + bytes((200,)) + header[7:], body  # a message class from a future version
         if draw < 0.7:
-            cut = body[: len(body) // 2]
-            return header[:7] + len(cut).to_bytes(4, "big") + header[11:], cut
-        return ground.net.random.randbytes(len(header)), body[:64]
+            truncated = body[: len(body) // 2]
+            return header[:7] + len(truncated).to_bytes(4, "big") + header[11:], truncated
+        return world.net.random.randbytes(len(header)), body[:64]
 
     def _launch(self, machine: Machine, link: Link, frame: Frame, *, counted: bool = True) -> None:
-        """Put the frame on its way; `counted` if it already takes a place in the queue."""
-        ground = self._ground
-        target = ground.machines[link.target]
-        arrivals = ground.net.arrivals(ground.now, link)
+        """Schedule the arrival of a frame. `counted` means that it already occupies a slot in the send queue."""
+        world = self._ground
+        target = world.machines[link.target]
+        arrivals = world.net.arrivals(world.now, link)
         link.under_way += len(arrivals) - counted
         for time in arrivals:
-            ground.at(time, self._arrive, machine, target, target.life, link, link.generation, frame)
+            world.at(time, self._arrive, machine, target, target.life, link, link.generation, frame)
 
     def _arrive(self, machine: Machine, target: Machine, life: int, link: Link, generation: int, frame: Frame) -> None:
         if link.generation != generation or target.life != life:

@@ -1,6 +1,6 @@
-"""Members and their signatures, made up from names.
+"""Fake member identities and signatures, derived deterministically from node names.
 
-A signature is a hash over the public key and the data: as quick as a hash, and still one that cannot pass for another member's.
+A signature is a hash of the public key and the data. It is fast to compute, and still does not verify under another member's key.
 """
 
 import hashlib
@@ -16,26 +16,26 @@ from store.replica.edits import Edit, SignedEdit, encode_body, frozen_changes, s
 
 CLUSTER = "simulated"
 _BATCH = 64
-"""How many members one edit of a prepared registry lets in, in a large cluster."""
+"""The number of members that one edit of the founding log admits in a large cluster."""
 
 
 def actor(seed: str) -> bytes:
-    """The actor (16 bytes) of the member made from `seed`."""
+    """Return the 16-byte actor derived from `seed`."""
     return hashlib.sha256(b"actor " + seed.encode()).digest()[:16]
 
 
 def sign(key: bytes, data: bytes) -> bytes:
-    """The signature (64 bytes) of the key over the data."""
+    """Return the 64-byte fake signature of the data."""
     return hashlib.sha512(key + data).digest()
 
 
 def verify(key: bytes, data: bytes, signature: bytes) -> bool:
-    """Whether the signature is the key's over the data."""
+    """Return whether the fake signature matches the key and the data."""
     return signature == hashlib.sha512(key + data).digest()
 
 
 def member(name: str, role: Role = Role.ADMIN, *, incarnation: int = 0) -> Member:
-    """The registration of a node. Another incarnation of the same name has keys and an actor of its own."""
+    """Return the member record of a node. Each `incarnation` of a name has its own keys and actor."""
     seed = f"{name}/{incarnation}"
     curve = hashlib.sha256(b"curve " + seed.encode()).hexdigest()[:40]
     signing = hashlib.sha256(b"signing " + seed.encode()).digest()
@@ -43,7 +43,7 @@ def member(name: str, role: Role = Role.ADMIN, *, incarnation: int = 0) -> Membe
 
 
 def succession(old: Member, seed: bytes) -> tuple[Member, dict[str, Options]]:
-    """The member with new keys, and the changes with which it goes on so."""
+    """Return the member with rotated keys, and the changes that announce the rotation."""
     edwards, signing = (hashlib.sha256(use + seed).digest() for use in (b"curve ", b"signing "))
     curve = curve_key_of(edwards)
     new = msgspec.structs.replace(old, actor=successor_actor(old.name, signing, curve), curve_key=curve, signing_key=signing)
@@ -52,7 +52,7 @@ def succession(old: Member, seed: bytes) -> tuple[Member, dict[str, Options]]:
 
 
 def founding_log(members: Sequence[Member]) -> list[SignedEdit]:
-    """The edits with which the first member founds the cluster and lets the others in: one edit each, or in batches if there are many."""
+    """Return the edits with which the first member founds the cluster and admits the others, in batches if there are many."""
     founder = members[0]
     log = [made_up(founder, {CLUSTER_KEY: {"id": CLUSTER}, MEMBER_PREFIX + founder.name: member_value(founder)}, {})]
     step = 1 if len(members) <= 32 else _BATCH
@@ -63,14 +63,14 @@ def founding_log(members: Sequence[Member]) -> list[SignedEdit]:
 
 
 def made_up(author: Member, changes: Mapping[str, Options | None], context: Mapping[bytes, int], nonce: bytes = b"") -> SignedEdit:
-    """An edit that no engine made; with a nonce, under a session actor."""
-    seen = dict(sorted(context.items()))
+    """Sign an edit without an engine. With a nonce, the edit is written under a session actor."""
+    clock = dict(sorted(context.items()))
     writer = session_actor(author.actor, nonce) if nonce else author.actor
     edit = Edit(
         actor=writer,
-        counter=seen.get(writer, 0) + 1,
-        context=seen,
-        lamport=sum(seen.values()) + 1,
+        counter=clock.get(writer, 0) + 1,
+        context=clock,
+        lamport=sum(clock.values()) + 1,
         author=author.name,
         wall=1.0,
         changes=frozen_changes(changes),

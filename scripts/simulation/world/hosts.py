@@ -1,7 +1,7 @@
-"""A model of what an agent does to its host: it adds at once, and takes away only when its node knows enough.
+"""A model of how an agent configures its host: additions apply immediately, and removals only once the node is up to date.
 
-`apply.reconcile.plan` does this on a real host; here the files are a map from section to options, so that an observer sees what
-goes.
+On a real host, `apply.reconcile.plan` does this. Here the host's files are a mapping from section to options, so that an observer
+can see each removal.
 """
 
 from collections.abc import Mapping
@@ -13,7 +13,10 @@ from store.document import OVERRIDES, is_config_key
 
 
 def apply_config(machine: Machine, observer: Observer, *, told: bool = False) -> bool:
-    """Bring the host to what its node knows; whether nothing is left to do. `told`: an operator says that what it lacks is lost."""
+    """Reconcile the host with its node's configuration, and return whether nothing is left to do.
+
+    `accept_loss` means that an admin has confirmed that the edits which the node is missing are lost.
+    """
     engine = machine.running
     if engine.damaged:
         return False
@@ -27,16 +30,16 @@ def apply_config(machine: Machine, observer: Observer, *, told: bool = False) ->
     clock = engine.replica.fold.clock
     remembered = engine.identity.bootstrap if engine.identity.restored else ()
     alone = len(engine.replica.registry.active) <= 1 and all(member.name == machine.name for member in remembered)
-    met = engine.member is not None and (alone or engine.caught_up)
-    if met and told:
+    synced = engine.member is not None and (alone or engine.caught_up)
+    if synced and told:
         machine.guard.settle(clock, clock.get(machine.member.actor, 0))
-    knows = met and has(clock, machine.disk.applied) and has(clock, machine.guard.applied)
-    if knows:
+    may_remove = synced and has(clock, machine.disk.applied) and has(clock, machine.guard.applied)
+    if may_remove:
         for key in surplus:
             observer.removing(machine, key)
             del host[key]
         machine.disk.applied, machine.guard.applied = dict(clock), dict(clock)
-    return knows or not surplus
+    return may_remove or not surplus
 
 
 def _kept(machine: Machine) -> set[str]:
@@ -44,18 +47,20 @@ def _kept(machine: Machine) -> set[str]:
 
 
 def in_effect(machine: Machine) -> dict[str, Mapping[str, str]]:
-    """What its host is to have: the configuration, but what it has now of the sections that fell and are not confirmed."""
-    kept = _kept(machine)
-    wanted = {key: value for key, value in document(machine).items() if key not in kept}
-    return wanted | {key: value for key, value in machine.host.items() if key in kept}
+    """Return the configuration that the host must have. Sections with unconfirmed revocations keep their current values."""
+    frozen = _kept(machine)
+    wanted = {key: value for key, value in document(machine).items() if key not in frozen}
+    return wanted | {key: value for key, value in machine.host.items() if key in frozen}
 
 
 def document(machine: Machine) -> dict[str, Mapping[str, str]]:
-    """The configuration as the machine's program understands it, keys sorted."""
-    fold = machine.running.replica.fold
-    found = {}
-    for key in sorted(fold):
-        winner = fold.winner(key) if machine.speaks > 1 else max(fold.siblings(key), key=lambda s: s.rank)  # as the first version does
+    """Return the configuration as the machine's version of Pathmesh interprets it, sorted by key."""
+    registers = machine.running.replica.fold
+    sections = {}
+    for key in sorted(registers):
+        winner = (
+            registers.winner(key) if machine.speaks > 1 else max(registers.siblings(key), key=lambda s: s.rank)
+        )  # as the first version does
         if (is_config_key(key) or key == OVERRIDES) and winner is not None and winner.value is not None:
-            found[key] = winner.value
-    return found
+            sections[key] = winner.value
+    return sections

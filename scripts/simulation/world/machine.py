@@ -1,4 +1,4 @@
-"""One simulated machine: what survives its process, and the process itself."""
+"""A simulated machine, with its persistent state and the state of its agent process."""
 
 from collections import Counter
 from collections.abc import Mapping
@@ -13,12 +13,12 @@ from store.replica.clocks import Dot
 from store.replica.feature_level import TRUST
 
 PROTOCOL_LEVEL = TRUST
-"""The last feature level that changed the protocol. The simulator runs nothing that later levels change."""
+"""The last feature level that changed the protocol. Later levels change nothing that the simulator runs."""
 
 
 @dataclass(slots=True)
 class Arrived:
-    """An event for an engine; it waits in the process's sockets while that is stopped. `frame` came on the `generation` of `link`."""
+    """An event for an engine, which is queued while the process is paused. `frame` arrived on this `generation` of `link`."""
 
     event: Event
     frame: Frame | None = None
@@ -28,7 +28,7 @@ class Arrived:
 
 @dataclass(slots=True, eq=False)
 class Machine:
-    """A host with its disk. `index` and `label` name it; a clone has its member's name and keys, and a label of its own."""
+    """A host with its disk, identified by `index` and `label`. A clone shares the member's name and keys, but has its own label."""
 
     index: int
     label: str
@@ -41,36 +41,36 @@ class Machine:
     copy: Copy | None = None
     clone: bool = False
     retired: bool = False
-    """The cluster was told that it is no member any more."""
+    """Whether its removal has been announced to the cluster."""
     gone: bool = False
-    """It never comes back: retired, left, or an ended clone."""
+    """Whether it is permanently off: it was retired, has left, or is a destroyed clone."""
 
     booted_ms: int = 0
     wall_ms: int = 0
-    """What its wall clock is off by."""
+    """The offset of its wall clock."""
     full_until: int = -1
     slow_until: int = -1
     version_shift: int = 0
-    """It speaks protocol versions that are so much greater."""
+    """The offset that is added to the protocol versions that it announces."""
     speaks: int = PROTOCOL_LEVEL
-    """The greatest feature level that its program knows."""
+    """The highest feature level that its version of Pathmesh supports."""
     condition: dict[str, str] = field(default_factory=dict)
     """The state of each map on the host."""
 
-    # What its users and its operator were told, in all its lives.
+    # Responses and alarms, accumulated over all incarnations.
     accepted: dict[int, Dot] = field(default_factory=dict)
-    """The edit that was made for each request."""
+    """The dot of the edit that each request produced."""
     rejected: dict[int, Rejected] = field(default_factory=dict)
     alarms: list[Alarm] = field(default_factory=list)
     counters: Counter[str] = field(default_factory=Counter)
-    """The engines' counters of former lives."""
+    """The sum of the engine counters of earlier incarnations."""
 
     # The process.
     life: int = 0
     engine: Engine | None = None
     paused: bool = False
     suspended: bool = False
-    """While paused: its kernel stands still as well."""
+    """Whether the kernel is paused as well. This is only meaningful while `paused` is set."""
     since_ms: int = 0
     """When it was last started or resumed."""
     links: dict[str, Link] = field(default_factory=dict)
@@ -97,9 +97,9 @@ class Machine:
 
     @property
     def up(self) -> bool:
-        """Whether its process runs and is not stopped."""
+        """Whether the process is running and not paused."""
         return self.engine is not None and not self.paused
 
     def now(self, now_ms: int) -> int:
-        """Its clock that runs on during suspend: the time since it was booted."""
+        """Return the machine's time since boot, which keeps advancing during suspend."""
         return now_ms - self.booted_ms

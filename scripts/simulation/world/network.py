@@ -1,4 +1,4 @@
-"""The network between machines: what cuts it, what it does to frames on their way, and the queues at its ends."""
+"""The simulated network: partitions, send queues, and the loss, duplication, delay and reordering of frames."""
 
 from dataclasses import dataclass, field
 from enum import Enum
@@ -8,27 +8,29 @@ from gossip.wire.messages import Message
 from gossip.wire.transport import Frames
 
 DEAD_AFTER_MS = 6_000
-"""How long the kernel waits for an answer to what was sent before it ends the connection (tcp(7): TCP_USER_TIMEOUT; heartbeats are always
-on their way, so keepalive never comes first)."""
+"""How long the kernel waits for an acknowledgement before it closes a connection (TCP_USER_TIMEOUT in tcp(7)).
+
+Heartbeats are always in flight, so the keepalive timeout never expires first.
+"""
 RETRY_MS = (100, 5_000)
-"""The first and the longest pause between two attempts to connect."""
+"""The initial and the maximum delay between connection attempts."""
 
 
 Ages = tuple[tuple[str, tuple[bytes, int, int], int], ...]
-"""For each stream that a message tells an age of: its name, the beat (actor, epoch, number), and by how much the age is too young."""
+"""For each stream whose age is in a message: its name, its heartbeat (actor, epoch, number), and by how much the age is too low."""
 
 
 class Shape(Enum):
-    """What a cut does to frames from its one side to its other."""
+    """How a partition affects the traffic from one side to the other."""
 
-    BOTH = "nothing passes, either way"
-    ONE_WAY = "no packets pass this way: connections die in both directions, what comes the other way arrives until then"
-    PORT = "no connection can be made or stands this way; those made from the other side work"
+    BOTH = "all packets are dropped in both directions"
+    ONE_WAY = "packets are dropped in this direction only, until the connections time out in both directions"
+    PORT = "connections are blocked in this direction only"
 
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """A broken part of the network: from `side` to `other` (None: everybody else)."""
+    """A network partition from `side` to `other`. If `other` is None, it stands for all other machines."""
 
     shape: Shape
     side: frozenset[str]
@@ -38,17 +40,17 @@ class Cut:
         return a in self.side and (b not in self.side if self.other is None else b in self.other)
 
     def drops(self, a: str, b: str) -> bool:
-        """Whether packets from `a` to `b` are lost."""
+        """Return whether packets from `a` to `b` are lost."""
         return (self.shape is not Shape.PORT and self._leads(a, b)) or (self.shape is Shape.BOTH and self._leads(b, a))
 
     def severs(self, a: str, b: str) -> bool:
-        """Whether a connection made by `a` to `b` cannot stand."""
+        """Return whether the partition breaks a connection that `a` opens to `b`."""
         return self._leads(a, b) or (self.shape is not Shape.PORT and self._leads(b, a))
 
 
 @dataclass(slots=True, eq=False)
 class Frame:
-    """One message on its way, and what the observer found in it as it left."""
+    """A message in flight, with the age errors that the observer computed when it was sent."""
 
     frames: Frames
     digest: bytes
@@ -59,7 +61,7 @@ class Frame:
 
 @dataclass(slots=True, eq=False)
 class Link:
-    """One machine's own connection to a peer. `generation` makes what was under way on an earlier connection disappear."""
+    """A machine's outgoing connection to a peer. `generation` invalidates the frames in flight on earlier connections."""
 
     key: str
     up: bool = False
@@ -69,10 +71,10 @@ class Link:
     clear_ms: int = 0
     retry_ms: int = RETRY_MS[0]
     stuck: list[Frame] = field(default_factory=list)
-    """What was handed over while packets are lost: it arrives if the network heals before the connection dies."""
+    """The frames sent while packets are being dropped. They arrive if the network heals before the connection times out."""
 
     def reset(self) -> None:
-        """The connection is gone, and all that was on it."""
+        """Close the connection and drop all frames in flight."""
         self.up = False
         self.generation += 1
         self.under_way = 0
@@ -81,7 +83,7 @@ class Link:
 
 @dataclass(slots=True)
 class Network:
-    """The network's present state. Probabilities are per message; delays in milliseconds."""
+    """The current state of the network. Probabilities are per message, and delays are in milliseconds."""
 
     random: Random
     delay_ms: tuple[int, int] = (1, 5)
@@ -91,24 +93,24 @@ class Network:
     refuse: float = 0.0
     garbage: float = 0.0
     babbler: str = ""
-    """A machine that sends garbage only."""
+    """The label of a machine whose messages are all corrupted."""
     capacity: int = 16
     cuts: list[Cut] = field(default_factory=list)
 
     def drops(self, a: str, b: str) -> bool:
-        """Whether packets from `a` to `b` are lost now."""
+        """Return whether packets from `a` to `b` are currently lost."""
         return any(cut.drops(a, b) for cut in self.cuts)
 
     def severs(self, a: str, b: str) -> bool:
-        """Whether `a` cannot keep a connection to `b` now."""
+        """Return whether a partition currently prevents a connection from `a` to `b`."""
         return any(cut.severs(a, b) for cut in self.cuts)
 
     def accepts(self, link: Link) -> bool:
-        """Whether the queue of this connection takes a message."""
+        """Return whether the connection's send queue accepts another message."""
         return link.under_way < self.capacity and not (self.refuse and self.random.random() < self.refuse)
 
     def arrivals(self, now_ms: int, link: Link) -> list[int]:
-        """When the copies of a message that is sent now arrive: none if it is lost, two if it is repeated."""
+        """Return the arrival times of a message that is sent now: none if it is lost, and two if it is duplicated."""
         draw = self.random.random
         if self.loss and draw() < self.loss:
             return []
@@ -125,7 +127,7 @@ class Network:
         return times
 
     def calm(self) -> None:
-        """End what happens to single messages; cuts are ended by whoever made them."""
+        """End all per-message faults. Partitions are healed separately."""
         self.loss = self.repeat = self.refuse = self.garbage = 0.0
         self.babbler = ""
         self.reorder_ms = 0

@@ -1,6 +1,6 @@
-"""What the world tells to whoever watches it, and how that one objects.
+"""The observer interface through which the world reports what happens, and the exception for a violated invariant.
 
-An observer changes nothing and draws no random number, so a run is the same whoever watches.
+An observer never changes the world or draws a random number, so a run is the same with any observer.
 """
 
 from collections.abc import Collection
@@ -15,7 +15,7 @@ from store.replica.edits import SignedEdit
 
 
 class Violation(AssertionError):
-    """Something happened that must never happen. `invariant` is its number."""
+    """A violated invariant. `invariant` is its number in docs/protocol.md."""
 
     def __init__(self, invariant: int, label: str, text: str, now_ms: int) -> None:
         super().__init__(f"invariant {invariant} broken{f' on {label}' if label else ''} at {now_ms} ms: {text}")
@@ -23,58 +23,58 @@ class Violation(AssertionError):
 
 
 class Observer:
-    """Takes notice of nothing. Any method may raise a Violation."""
+    """The base observer, whose hooks do nothing. In a subclass, any hook may raise `Violation`."""
 
     # -- engines ------------------------------------------------------------------------------------------------------
 
     def started(self, machine: Machine) -> None:
-        """An engine was made from what the machine's disk holds."""
+        """Handle the creation of an engine from the machine's disk."""
 
     def hearing(self, machine: Machine, event: Event, frame: Frame | None) -> None:
-        """The engine is about to be given the event, which came in this frame if it is a message."""
+        """Inspect an event before the engine handles it. `frame` is set if the event is a message."""
 
     def heard(self, machine: Machine, event: Event, frame: Frame | None) -> None:
-        """It has taken the event; nothing of what it asks for was done yet."""
+        """Inspect the engine after it has handled an event, and before any of the effects are performed."""
 
     def asked(self, machine: Machine, effect: Effect) -> None:
-        """What the engine asks for is about to be done."""
+        """Inspect an effect before it is performed."""
 
     def sending(self, machine: Machine, message: Message) -> Ages:
-        """A message leaves. Returns what goes with its frame, for `heard`."""
+        """Inspect an outgoing message. The result is attached to its frame, for `after_event`."""
         return ()
 
     def crashed(self, machine: Machine) -> None:
-        """The process is gone."""
+        """Handle the crash of the machine's process."""
 
     # -- disks --------------------------------------------------------------------------------------------------------
 
     def writing(self, machine: Machine, effect: Commit | Rebase) -> int:
-        """The transaction becomes durable now. Returns what the disk holds with it, as the observer wants to find it there (`known`)."""
+        """Handle a transaction that becomes durable. The result is stored in `SimulatedDisk.edit_set`."""
         return 0
 
     def lost(self, machine: Machine, effect: Commit | Rebase) -> None:
-        """The transaction did not happen."""
+        """Handle a transaction that failed or was lost in a crash."""
 
     def replaced(self, machine: Machine, before: Disk) -> None:
-        """Its disk is another one, older or empty: the machine may go on to say two things under one number."""
+        """Handle the replacement of the disk by an older or an empty one. The machine may then reuse sequence numbers."""
 
     def cloned(self, machine: Machine) -> None:
-        """So may this one, which there are two of from now on."""
+        """Handle the cloning of a machine. The two copies may then use the same sequence numbers."""
 
     def smuggled(self, machine: Machine, signed: SignedEdit, seen: Disk) -> int:
-        """An edit that no engine made, on top of `seen`, is put on its disk. Returns as `writing` does."""
+        """Handle a forged edit that is injected into the disk, based on `seen`. The result is used as in `on_write`."""
         return 0
 
     def forgot(self, dot: Dot) -> None:
-        """A disk was made to forget a deletion."""
+        """Handle a deletion that fault injection removed from a disk."""
 
     # -- the cluster --------------------------------------------------------------------------------------------------
 
     def shut_out(self, machine: Machine) -> None:
-        """It was retired, has left, or never comes back: what only it holds may never be heard of."""
+        """Handle a machine that was retired, has left or was destroyed. Edits that only this machine has may be lost."""
 
     def applying(self, machine: Machine, kept: Collection[str]) -> None:
-        """Its host is about to be brought to what its node knows, but for these sections."""
+        """Inspect an apply before it changes the host. The sections in `kept` keep their current values."""
 
     def removing(self, machine: Machine, key: str) -> None:
-        """A section is about to be taken away from its host."""
+        """Inspect the removal of a section from the host before it happens."""

@@ -1,4 +1,4 @@
-"""The one place that knows how the simulator takes hold of the product: making engines and frames, and its tunable numbers."""
+"""The simulator's single point of access to product internals: constructing engines, encoding frames and overriding limits."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -28,17 +28,17 @@ from store.replica.replica import Replica
 
 
 def make_replica(cluster: str, rows: Sequence[bytes], base: bytes | None) -> Replica:
-    """A replica from what a disk holds."""
-    stands_on: Base | None = None if base is None else decode_base(base)
-    return Replica(cluster, verify, [decode_edit(raw) for raw in rows], stands_on)
+    """Build a replica from the contents of a disk."""
+    decoded: Base | None = None if base is None else decode_base(base)
+    return Replica(cluster, verify, [decode_edit(raw) for raw in rows], decoded)
 
 
 def keys_pass(member: Member, replica: Replica, bootstrap: tuple[Member, ...]) -> bool:
-    """Whether the agent starts with the keys that `member` has."""
-    birth = Birth(member.name, member.actor, replica.cluster_id, "", bootstrap)
+    """Return whether the agent's startup check accepts the keys of `member`."""
+    identity = Birth(member.name, member.actor, replica.cluster_id, "", bootstrap)
     keys = NodeKeys(member.curve_key, "", "", "", member.signing_key, member.signing_key)
     try:
-        recovery.check_keys(keys, birth, (*recovery._admitted(replica, birth), *bootstrap), Path("keys"))
+        recovery.check_keys(keys, identity, (*recovery._admitted(replica, identity), *bootstrap), Path("keys"))
     except UsageError:
         return False
     return True
@@ -48,72 +48,72 @@ def make_engine(
     member: Member, replica: Replica, streams: Mapping[str, HealthStream], epoch: int, nonce: bytes, bootstrap: tuple[Member, ...],
     restored: bool, random: Random, now_ms: int, collect_edits: int,
 ) -> Engine:  # fmt: skip
-    """An engine as the agent makes one, with signatures that are hashes."""
+    """Build an engine as the agent does, but with fake signatures."""
     key = member.signing_key
     identity = Identity(member.name, member.actor, epoch, nonce, lambda body: sign(key, body), verify, bootstrap, restored)
     return Engine(identity, replica, streams, random, now_ms, collect_edits=collect_edits)
 
 
 def encode(engine: Engine, message: Message) -> Frames:
-    """The frames of a message that this engine sends."""
+    """Encode a message in this engine's session."""
     return codec.encode(message, engine.identity.session)
 
 
 def owner(signed: SignedEdit) -> bytes:
-    """The identity that an edit's author belongs to."""
+    """Return the member identity that owns the edit."""
     return signed.edit.owner
 
 
 def base_clock(base: bytes) -> Mapping[bytes, int]:
-    """The clock that a base says it stands at."""
+    """Return the vector clock of an encoded checkpoint."""
     return decode_base(base).clock
 
 
 def base_keys(base: bytes) -> Collection[str]:
-    """The keys that a base has siblings of."""
+    """Return the keys that have siblings in an encoded checkpoint."""
     return decode_base(base).siblings.keys()
 
 
 def without_a_deletion(base: bytes | None, rows: Sequence[bytes]) -> tuple[bytes, Dot] | None:
-    """The base without one deletion that it should have beside a value, and that deletion's dot; None if there is none."""
+    """Remove one deletion that conflicts with a value from a checkpoint. Return the result and the deletion's dot, or None."""
     if base is None:
         return None
-    found = decode_base(base)
+    decoded = decode_base(base)
     edits = {signed.dot: signed.edit for signed in map(decode_edit, rows)}
-    for key, dots in sorted(found.siblings.items()):
-        deletions = [dot for dot in dots if edits[dot].changes[key] is None and found.floor.get(dot.actor, 0) >= dot.counter]
+    for key, dots in sorted(decoded.siblings.items()):
+        deletions = [dot for dot in dots if edits[dot].changes[key] is None and decoded.floor.get(dot.actor, 0) >= dot.counter]
         if deletions and len(dots) > len(deletions):
-            siblings = {**found.siblings, key: tuple(dot for dot in dots if dot != deletions[0])}
-            return encode_base(msgspec.structs.replace(found, siblings=siblings)), deletions[0]
+            siblings = {**decoded.siblings, key: tuple(dot for dot in dots if dot != deletions[0])}
+            return encode_base(msgspec.structs.replace(decoded, siblings=siblings)), deletions[0]
     return None
 
 
 def held_back(engine: Engine) -> tuple[int, int]:
-    """How many edits wait in the hold-back, and how many bytes they have."""
-    intake = engine._intake
-    return len(intake._held), intake._held_bytes
+    """Return the number and the total size of the edits in the holdback queue."""
+    queue = engine._intake
+    return len(queue._held), queue._held_bytes
 
 
 def doubts_itself(engine: Engine) -> bool:
-    """Whether it hears nobody, and takes that for its own fault."""
+    """Return whether the engine reaches no peer and therefore suspects itself."""
     return engine.liveness._alone
 
 
 def flip(engine: Engine, bit: int) -> None:
-    """Damage its memory: its state hash is another one than that of its state."""
+    """Flip a bit of the engine's state hash, so that it no longer matches the state."""
     engine.replica.fold._hash ^= 1 << bit
 
 
 @contextmanager
-def tightened(bounds: Mapping[str, int], *, look_ms: int | None = None) -> Iterator[None]:
-    """Limits of the product at other values, so that a small run meets them; `look_ms` is how often it looks for edits to collect."""
-    before, every = dict(LIMITS), gossip.repair.maintenance.LOOK_EVERY_MS
-    for name, value in bounds.items():
+def tightened(limits: Mapping[str, int], *, look_ms: int | None = None) -> Iterator[None]:
+    """Temporarily override product limits, so that a small run reaches them. `compaction_check_ms` overrides the compaction interval."""
+    before, interval = dict(LIMITS), gossip.repair.maintenance.LOOK_EVERY_MS
+    for name, value in limits.items():
         old = LIMITS[name]
         LIMITS[name] = type(old)(value, old.unit, old.reason, old.effect, old.counter)
-    gossip.repair.maintenance.LOOK_EVERY_MS = every if look_ms is None else look_ms
+    gossip.repair.maintenance.LOOK_EVERY_MS = interval if look_ms is None else look_ms
     try:
         yield
     finally:
         LIMITS.update(before)
-        gossip.repair.maintenance.LOOK_EVERY_MS = every
+        gossip.repair.maintenance.LOOK_EVERY_MS = interval

@@ -1,4 +1,4 @@
-"""A model of a planned change of keys: the steps of `agent.membership.key_rotation`, in virtual time."""
+"""A model of a planned key rotation, which follows the steps of `agent.membership.key_rotation` in virtual time."""
 
 from gossip.wire import codec
 from gossip.wire.messages import Delta, Hello
@@ -11,7 +11,7 @@ LOOK_MS = 500
 
 
 class Rotation:
-    """One change, begun at once. It outlives the machine's process, as the file beside the keys does."""
+    """A key rotation that starts on construction. It survives restarts of the process, like the real progress file next to the keys."""
 
     def __init__(self, world: World, machine: Machine) -> None:
         self._world = world
@@ -19,7 +19,7 @@ class Rotation:
         self.old = machine.member
         self.new, changes = fake_keys.succession(self.old, world.random.randbytes(16))
         self.settled = False
-        """Every member has the new keys."""
+        """Whether every member has the new keys."""
         self.request = world.edit(machine, changes)
         world.at(world.now + world.random.randint(1, 40), self._look)
 
@@ -46,10 +46,10 @@ class Rotation:
     def _show_the_way(self) -> None:
         engine, old = self._machine.running, self.old
         dot = engine.replica.authors[self.new.actor][0].by
-        lacking = [member for member in engine.replica.registry.active if not covers(engine.clock_of(member.name) or {}, dot)]
-        self.settled = not lacking
+        lagging = [member for member in engine.replica.registry.active if not covers(engine.clock_of(member.name) or {}, dot)]
+        self.settled = not lagging
         hello = Hello(fake_keys.CLUSTER, old.name, old.actor, codec.VERSION_MIN, codec.VERSION_MAX, engine.identity.boot_nonce)
-        way = Delta(edits=(engine.replica.raw(dot) or b"",))
-        for member in lacking:
+        delta = Delta(edits=(engine.replica.raw(dot) or b"",))
+        for member in lagging:
             if not engine.connected(member.name):
-                self._world.wires.deliver(self._machine, old.curve_key, member.curve_key, (hello, way))
+                self._world.wires.deliver(self._machine, old.curve_key, member.curve_key, (hello, delta))

@@ -1,4 +1,4 @@
-"""The loop around an engine: it is told what happened, and what it asks for is done. As `gossip.runner`, in virtual time."""
+"""The simulated counterpart of `gossip.runner`: feeds events to the engines and performs their effects in virtual time."""
 
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -31,61 +31,61 @@ _NEVER = 2**62
 
 
 class Pump:
-    """Runs all engines, over the wires and the disks that are its own."""
+    """The runner of all engines. It owns the simulated connections and storage."""
 
-    def __init__(self, ground: Ground, crash: Callable[[Machine], None]) -> None:
-        """`crash` ends a machine's process at once."""
-        self.wires = Wires(ground, self.hear)
-        self.storage = Storage(ground, self.hear)
-        self._ground = ground
+    def __init__(self, world: Ground, crash: Callable[[Machine], None]) -> None:
+        """`crash` kills a machine's process immediately."""
+        self.wires = Wires(world, self.hear)
+        self.storage = Storage(world, self.hear)
+        self._ground = world
         self._crash = crash
 
     def dispatch(self, machine: Machine, event: Event) -> None:
-        """Tell a machine's engine what happened."""
+        """Pass an event to a machine's engine."""
         self.hear(machine, Arrived(event))
 
-    def hear(self, machine: Machine, arrived: Arrived) -> None:
-        """The same for what may have come in a frame. A stopped process hears of it later, one that is down never."""
+    def hear(self, machine: Machine, inbound: Arrived) -> None:
+        """Pass an event that may have a frame. The event is queued if the process is paused, and dropped if it is down."""
         if machine.engine is None:
             return
         if machine.paused:
-            machine.inbox.append(arrived)
+            machine.inbox.append(inbound)
             return
-        if arrived.link is not None and arrived.link.generation == arrived.generation:
-            arrived.link.under_way -= 1
-        self._handle(machine, arrived)
+        if inbound.link is not None and inbound.link.generation == inbound.generation:
+            inbound.link.under_way -= 1
+        self._handle(machine, inbound)
 
-    def _handle(self, machine: Machine, arrived: Arrived) -> None:
-        ground, engine, event, frame = self._ground, machine.running, arrived.event, arrived.frame
-        ground.trace.event(ground.now, machine.index, machine.label, event, b"" if frame is None else frame.digest)
+    def _handle(self, machine: Machine, inbound: Arrived) -> None:
+        world, engine, event, frame = self._ground, machine.running, inbound.event, inbound.frame
+        world.trace.event(world.now, machine.index, machine.label, event, b"" if frame is None else frame.digest)
         machine.events += 1
-        ground.observer.hearing(machine, event, frame)
+        world.observer.hearing(machine, event, frame)
         try:
-            effects = engine.handle(event, machine.now(ground.now))
-        except Exception as fault:
-            what = f"the engine fails at {type(event).__name__}: {type(fault).__name__}: {fault}"
-            raise Violation(7, machine.label, what, ground.now) from fault
-        ground.observer.heard(machine, event, frame)
+            effects = engine.handle(event, machine.now(world.now))
+        except Exception as error:
+            message = f"the engine fails at {type(event).__name__}: {type(error).__name__}: {error}"
+            raise Violation(7, machine.label, message, world.now) from error
+        world.observer.heard(machine, event, frame)
         if machine.events == machine.crash_at:
-            ground.happened["crash amid effects"] += 1
+            world.happened["crash amid effects"] += 1
             self.perform(machine, effects[: machine.crash_after])
             if machine.engine is engine:
                 self._crash(machine)
             return
         self.perform(machine, effects)
         if machine.engine is engine:
-            wanted = ground.now + engine.tick_ms
-            if wanted < machine.due_ms:
-                self.tick_at(machine, wanted)
+            next_tick = world.now + engine.tick_ms
+            if next_tick < machine.due_ms:
+                self.tick_at(machine, next_tick)
 
     def perform(self, machine: Machine, effects: Sequence[Effect]) -> None:
-        """Do what the engine asks for, as long as its process lives."""
-        ground = self._ground
+        """Perform the engine's effects, stopping if its process crashes."""
+        world = self._ground
         queue: deque[Effect] = deque(effects)
-        life = machine.life
-        while queue and machine.life == life:
+        incarnation = machine.life
+        while queue and machine.life == incarnation:
             effect = queue.popleft()
-            ground.observer.asked(machine, effect)
+            world.observer.asked(machine, effect)
             match effect:
                 case Send():
                     queue.extend(self.wires.send(machine, effect))
@@ -96,21 +96,21 @@ class Pump:
                     if old is not None:
                         old.reset()
                     link = machine.links[effect.key] = Link(effect.key, generation=old.generation + 1 if old else 0)
-                    ground.later(ground.random.randint(1, 20), machine, self.wires.connect, machine, link, link.generation)
+                    world.later(world.random.randint(1, 20), machine, self.wires.connect, machine, link, link.generation)
                 case Disconnect():
                     machine.links.pop(effect.key).reset()
                 case Remake():
                     link = machine.links[effect.key]
                     link.reset()
-                    ground.later(ground.random.randint(10, 40), machine, self.wires.connect, machine, link, link.generation)
+                    world.later(world.random.randint(10, 40), machine, self.wires.connect, machine, link, link.generation)
                 case Accepted():
                     machine.accepted[effect.request] = effect.dot
                 case Rejected():
                     machine.rejected[effect.request] = effect
                 case Alarm():
                     machine.alarms.append(effect)
-                    ground.happened[f"alarm {effect.code}"] += 1
-                    ground.trace.note(ground.now, machine.label, "!", f"{effect.code}: {effect.message}")
+                    world.happened[f"alarm {effect.code}"] += 1
+                    world.trace.note(world.now, machine.label, "!", f"{effect.code}: {effect.message}")
                 case Publish():
                     self._published(machine, effect)
 
@@ -122,35 +122,35 @@ class Pump:
             if all(replica.knows(member.actor) for member in machine.bootstrap):
                 machine.guard.settle(replica.fold.clock, replica.fold.clock.get(machine.member.actor, 0))
 
-    # -- what comes by itself -----------------------------------------------------------------------------------------
+    # -- timers -------------------------------------------------------------------------------------------------------
 
     def tick_at(self, machine: Machine, time: int) -> None:
-        """The engine's next tick is then."""
+        """Schedule the engine's next tick."""
         machine.due_ms = time
         self._ground.at(time, self._tick, machine, machine.life, time)
 
     def _tick(self, machine: Machine, life: int, time: int) -> None:
         if machine.life != life or machine.due_ms != time:
-            return  # one that is due sooner took its place
+            return  # an earlier tick has replaced this one
         if not machine.paused:
             machine.due_ms = _NEVER
             self._handle(machine, Arrived(Tick()))
         if machine.engine is not None and machine.life == life:
-            wanted = self._ground.now + machine.engine.tick_ms
-            if wanted < machine.due_ms or machine.due_ms == time:
-                self.tick_at(machine, wanted)
+            next_tick = self._ground.now + machine.engine.tick_ms
+            if next_tick < machine.due_ms or machine.due_ms == time:
+                self.tick_at(machine, next_tick)
 
     def plan_apply(self, machine: Machine) -> None:
-        """Soon the agent brings the host to what the node knows, and again until nothing is left to do."""
-        ground = self._ground
-        if machine.apply_due <= ground.now:
-            machine.apply_due = ground.now + ground.random.randint(10, 300)
-            ground.later(machine.apply_due - ground.now, machine, self._apply, machine)
+        """Schedule an apply after a short delay. It is repeated until nothing is left to do."""
+        world = self._ground
+        if machine.apply_due <= world.now:
+            machine.apply_due = world.now + world.random.randint(10, 300)
+            world.later(machine.apply_due - world.now, machine, self._apply, machine)
 
     def _apply(self, machine: Machine) -> None:
-        ground = self._ground
+        world = self._ground
         if machine.paused:
-            ground.later(500, machine, self._apply, machine)
-        elif not apply_config(machine, ground.observer):
-            machine.apply_due = ground.now + 2_000
-            ground.later(2_000, machine, self._apply, machine)
+            world.later(500, machine, self._apply, machine)
+        elif not apply_config(machine, world.observer):
+            machine.apply_due = world.now + 2_000
+            world.later(2_000, machine, self._apply, machine)

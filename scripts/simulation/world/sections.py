@@ -1,4 +1,4 @@
-"""The sections of the simulated configuration, and values for them."""
+"""The section keys of the simulated configuration, and random values for them."""
 
 from random import Random
 
@@ -15,7 +15,7 @@ _WORDS = ("first", "second", "third", "fourth")
 
 
 def some_value(random: Random, key: str, *, large: bool = False) -> Options:
-    """A value that the section may have."""
+    """Return a random valid value for the section."""
     number = random.randrange(10_000)
     padding = {"comment": "x" * random.randrange(200, 4_000)} if large else {}
     if key == "defaults":

@@ -1,7 +1,7 @@
-"""What the parts of a world share: time, chance, the machines, the network between them, and who watches.
+"""The discrete-event scheduler, and the state that all parts of a world share: randomness, machines, network and observer.
 
-Everything follows from the seed: there is one agenda, ordered by time and then by when a thing was put on it, and every random choice comes
-from a generator of its own (world, network, disks).
+The seed determines the whole run. There is a single event queue, ordered by time and then by insertion. The world, the network and
+the disks each have their own random generator.
 """
 
 import heapq
@@ -18,7 +18,7 @@ from store.replica.clocks import Dot
 
 
 class Ground:
-    """`trace` takes every event; `happened` counts what rarely happens."""
+    """The shared state and the scheduler of a world. `trace` records every event, and `coverage` counts rare events."""
 
     def __init__(self, seed: int | str, trace: Trace | None = None) -> None:
         self.random = Random(f"{seed}/world")
@@ -32,7 +32,7 @@ class Ground:
         self.commit_ms = (1, 20)
         self.commit_failure = 0.0
         self.calm = False
-        """All faults have ended."""
+        """Whether all faults have ended."""
         self.happened: Counter[str] = Counter()
         self.bytes_sent = 0
         self.sent: Counter[str] = Counter()
@@ -42,12 +42,12 @@ class Ground:
         self._number = 0
 
     def at(self, time: int, call: Callable[..., None], *args: Any) -> None:
-        """Put a call on the agenda."""
+        """Schedule a call at an absolute simulated time."""
         self._number += 1
         heapq.heappush(self._agenda, (time, self._number, call, args))
 
     def later(self, ms: int, machine: Machine, call: Callable[..., None], *args: Any) -> None:
-        """The same, for the present life of a machine's process only."""
+        """Schedule a call after `ms`. The call is dropped if the machine's process crashes or restarts first."""
         self.at(self.now + ms, self._in_life, machine, machine.life, call, args)
 
     @staticmethod
@@ -56,17 +56,17 @@ class Ground:
             call(*args)
 
     def run(self, ms: int) -> None:
-        """Let so much time pass."""
+        """Advance simulated time by `ms`, running the calls that become due."""
         end = self.now + ms
-        agenda, pop = self._agenda, heapq.heappop
-        while agenda and agenda[0][0] <= end:
-            time, _, call, args = pop(agenda)
+        queue, pop = self._agenda, heapq.heappop
+        while queue and queue[0][0] <= end:
+            time, _, call, args = pop(queue)
             self.now = time
             call(*args)
         self.now = end
 
     def until(self, condition: Callable[[], object], within_ms: int, what: str, step_ms: int = 100) -> int:
-        """Let time pass until it holds; returns how long that took. Violation if it does not in time."""
+        """Advance time until the condition holds, and return the milliseconds that it took. Raise `Violation` on timeout."""
         start = self.now
         while not condition():
             if self.now - start >= within_ms:
@@ -76,15 +76,15 @@ class Ground:
 
     @property
     def members(self) -> list[Machine]:
-        """The machines that belong to the cluster, running or not; no clones."""
+        """The machines that belong to the cluster, whether running or not, excluding clones."""
         return [m for m in self.machines.values() if not m.gone and not m.clone]
 
     @property
     def participants(self) -> list[Machine]:
-        """The machines that must agree with each other: those that run and have not been retired or left."""
+        """The machines that must converge: the running members that have not been retired and have not left."""
         return [m for m in self.members if not m.retired and m.engine is not None]
 
     @property
     def up(self) -> list[Machine]:
-        """The machines whose process runs and is not stopped."""
+        """The machines whose process is running and not paused."""
         return [m for m in self.machines.values() if m.engine is not None and not m.paused]

@@ -1,4 +1,4 @@
-"""Transactions: they take their time, one after the other, and happen whole or not at all."""
+"""Simulated database transactions, which take time, run one at a time, and are atomic."""
 
 from collections.abc import Callable
 
@@ -12,65 +12,65 @@ from store.health.storage_format import encode_stream
 from store.replica.edits import decode_edit
 
 HEALTH_ROWS_MS = 4_000
-"""How often health rows are written (unsynced)."""
+"""The interval between unsynced writes of the health rows."""
 
 
 class Storage:
-    """All machines' disks at work."""
+    """The executor of the transactions on all machines' disks."""
 
-    def __init__(self, ground: Ground, hear: Callable[[Machine, Arrived], None]) -> None:
-        """`hear` gives an event to a machine's engine."""
-        self._ground = ground
-        self._hear = hear
+    def __init__(self, world: Ground, deliver: Callable[[Machine, Arrived], None]) -> None:
+        """`deliver` passes an event to a machine's engine."""
+        self._ground = world
+        self._hear = deliver
 
     def write(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        ground = self._ground
+        world = self._ground
         if not isinstance(effect, SetEpoch):
             if machine.writing is not None:
-                raise Violation(7, machine.label, "two transactions at once", ground.now)
+                raise Violation(7, machine.label, "two concurrent transactions", world.now)
             machine.writing = effect
         if isinstance(effect, Commit):
             own = [s.edit.counter for s in effect.batch if s.edit.actor == machine.member.actor]
             if own and max(own) > machine.guard.ceiling:
                 machine.guard.least, machine.guard.ceiling = min(own) - 1, max(own) + machine.guard_block - 1
-        low, high = ground.commit_ms
-        ms = ground.disks.randint(low, high) if ground.now >= machine.slow_until else ground.disks.randint(200, 3_000)
-        ground.later(ms, machine, self._written, machine, effect)
+        low, high = world.commit_ms
+        ms = world.disks.randint(low, high) if world.now >= machine.slow_until else world.disks.randint(200, 3_000)
+        world.later(ms, machine, self._written, machine, effect)
 
     def _written(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        ground = self._ground
-        failed = ground.now < machine.full_until or (ground.commit_failure > 0 and ground.disks.random() < ground.commit_failure)
+        world = self._ground
+        failed = world.now < machine.full_until or (world.commit_failure > 0 and world.disks.random() < world.commit_failure)
         if isinstance(effect, SetEpoch):
             if failed:
-                ground.later(500, machine, self._written, machine, effect)
+                world.later(500, machine, self._written, machine, effect)
                 return
             self.persist(machine, effect)
             self._hear(machine, Arrived(EpochSet(effect.epoch)))
             return
         machine.writing = None
         if failed:
-            ground.happened["commit failed"] += 1
-            ground.observer.lost(machine, effect)
-            why = "disk full"
-            self._hear(machine, Arrived(CommitFailed(effect.batch, why) if isinstance(effect, Commit) else RebaseFailed(why)))
+            world.happened["commit failed"] += 1
+            world.observer.lost(machine, effect)
+            reason = "disk full"
+            self._hear(machine, Arrived(CommitFailed(effect.batch, reason) if isinstance(effect, Commit) else RebaseFailed(reason)))
             return
         self.persist(machine, effect)
         self._hear(machine, Arrived(Committed(effect.batch) if isinstance(effect, Commit) else Rebased()))
 
     def persist(self, machine: Machine, effect: Commit | Rebase | SetEpoch) -> None:
-        ground = self._ground
+        world = self._ground
         disk = machine.disk
         match effect:
             case Commit():
                 raws = {signed.dot: signed.raw for signed in effect.batch}
-                disk.known = ground.observer.writing(machine, effect)
+                disk.known = world.observer.writing(machine, effect)
                 disk.append(raws)
-                if ground.heard_edit is not None:
+                if world.heard_edit is not None:
                     for dot in raws:
-                        ground.heard_edit(machine, dot)
+                        world.heard_edit(machine, dot)
             case Rebase():
                 log = None if effect.log is None else {decode_edit(raw).dot: raw for raw in effect.log}
-                disk.known = ground.observer.writing(machine, effect)
+                disk.known = world.observer.writing(machine, effect)
                 disk.rebase(effect.base, effect.gone, log)
                 if log is not None:
                     clock = dict(base_clock(effect.base))

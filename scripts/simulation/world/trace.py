@@ -1,9 +1,7 @@
-"""The trace of a run: a hash over every event that an engine was given, in order, and on demand a line for each.
+"""The trace of a run: a hash of all engine events in order, and optionally one log line per event.
 
-Legend of the lines: `time node mark text`, where the mark is
-`<` a frame came, `x` a frame was refused by a queue, `.` a tick, `+` a peer's connection stands, `-` it is gone, `e` a local edit,
-`s` a snapshot of the host's health, `C` committed, `F` commit failed, `B` rebased, `b` rebase failed, `E` epoch set, `!` an alarm of the
-engine, `*` something the simulator does.
+Each line has the form `time node mark text`. `LEGEND` explains the marks. `s` is a snapshot of the host's health, `B` an installed
+checkpoint, and `*` an action of the simulator.
 """
 
 import hashlib
@@ -18,21 +16,21 @@ from gossip.wire.transport import Knocked, MessageReceived, PeerDown, PeerUp
 
 LEGEND = (
     "< frame came   x queue refused a frame   . tick   + peer up   - peer down   e local edit   s snapshot   C committed   F commit failed"
-    "   B rebased   b rebase failed   E epoch set   ? refused key knocked   @ located   ! alarm   * fault or repair"
+    "   B checkpoint   b checkpoint failed   E epoch set   ? refused key knocked   @ located   ! alarm   * fault or repair"
 )
 _head = Struct(">QIB")
 _packed = msgspec.msgpack.Encoder()
 
-Event = ev.Event
+TracedEvent = ev.Event
 
 
 def frame_digest(header: bytes, body: bytes) -> bytes:
-    """What stands for a frame in the trace, so that it is hashed once however many receivers it has."""
+    """Return the digest that represents a frame in the trace, so that the frame is hashed only once for all recipients."""
     return hashlib.sha256(header + body).digest()
 
 
 class Trace:
-    """Collects the hash. `line` gets a line per event if anybody wants them."""
+    """A running hash of engine events. If `line` is given, it receives one log line per event."""
 
     def __init__(self, line: Callable[[str], None] | None = None) -> None:
         self.events = 0
@@ -41,11 +39,11 @@ class Trace:
 
     @property
     def hexdigest(self) -> str:
-        """The hash so far, 64 hex digits."""
+        """The current hash, as 64 hex digits."""
         return self._hash.hexdigest()
 
-    def event(self, now_ms: int, index: int, label: str, event: Event, digest: bytes = b"") -> None:
-        """An event is about to be given to the engine of the machine `index`. `digest` is that of the frame, if it is one."""
+    def event(self, now_ms: int, index: int, label: str, event: TracedEvent, digest: bytes = b"") -> None:
+        """Record an event before the engine of machine `index` handles it. For a message, `digest` is that of its frame."""
         number, content = _content(event, digest)
         self.events += 1
         self._hash.update(_head.pack(now_ms, index, number))
@@ -54,12 +52,12 @@ class Trace:
             self._line(f"{now_ms:>9} {label:<6} {describe(event)}")
 
     def note(self, now_ms: int, label: str, mark: str, text: str) -> None:
-        """Something happened that is no event of an engine; it shows in the lines only."""
+        """Log something that is not an engine event. It does not affect the hash."""
         if self._line is not None:
             self._line(f"{now_ms:>9} {label:<6} {mark} {text}")
 
 
-def _content(event: Event, digest: bytes) -> tuple[int, bytes]:
+def _content(event: TracedEvent, digest: bytes) -> tuple[int, bytes]:
     match event:
         case MessageReceived():
             return 1, event.key.encode() + (digest or frame_digest(event.header, event.body))
@@ -96,8 +94,8 @@ def _content(event: Event, digest: bytes) -> tuple[int, bytes]:
 _CLASS_NAMES = {number: kind.__name__.lower() for number, kind in TYPES.items()}
 
 
-def describe(event: Event) -> str:
-    """One event in short; see the legend."""
+def describe(event: TracedEvent) -> str:
+    """Return a one-line description of an event, using the marks in `LEGEND`."""
     match event:
         case MessageReceived():
             name = _CLASS_NAMES.get(event.header[6], f"class-{event.header[6]}") if len(event.header) > 6 else "no-header"

@@ -1,6 +1,6 @@
-"""The simulated world: machines, the network between them, and virtual time. It does what engines ask for and tells them what happened.
+"""The simulated world: machines, a network and virtual time, with operations to start, crash, pause, restore and clone machines.
 
-What a run means is judged elsewhere: the world only tells its observer.
+The world performs the engines' effects and delivers their events. It reports all of this to its observer, which does the checking.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -28,12 +28,12 @@ from store.replica.edits import CHANGE
 from store.replica.replica import Replica
 
 SMALL = 32
-"""Up to so many nodes everything is checked after each event; above, every simulated second."""
+"""Up to this number of nodes, all checks run after each event. In a larger cluster they run once per simulated second."""
 WALL_EPOCH_MS = 1_700_000_000_000
 
 
 class World(Ground):
-    """A cluster whose members have been let in and are not started yet."""
+    """A simulated cluster. Initially all members are admitted, but none is running."""
 
     def __init__(self, seed: int | str, count: int, *, trace: Trace | None = None, roles: Mapping[str, Role] | None = None) -> None:
         super().__init__(seed, trace)
@@ -56,7 +56,7 @@ class World(Ground):
     # -- machines -----------------------------------------------------------------------------------------------------
 
     def add(self, member: Member, *, label: str = "", bootstrap: Iterable[Member] = ()) -> Machine:
-        """A machine that is not running yet, its disk empty."""
+        """Add a machine that has an empty disk and is not running."""
         machine = Machine(len(self.machines), label or member.name, member, bootstrap=tuple(bootstrap))
         machine.booted_ms = self.now - self.random.randrange(10_000_000)
         machine.guard_block = self.random.choice((1, 1, 4, 64))
@@ -65,33 +65,33 @@ class World(Ground):
         return machine
 
     def start(self, machine: Machine, *, foreign_key: bytes = b"") -> None:
-        """Start its process, as the agent starts: keys and guard are looked at, the epoch is durable before anything is sent."""
+        """Start the process as the agent does: check the keys and the watermark, and make the new epoch durable before sending."""
         assert machine.engine is None and not machine.gone
-        disk, guard = machine.disk, machine.guard
+        disk, watermark = machine.disk, machine.guard
         replica = self._load(disk)
         member = msgspec.structs.replace(machine.member, signing_key=foreign_key or machine.member.signing_key)
         if not product_hooks.keys_pass(member, replica, machine.bootstrap):
             if not foreign_key:
-                raise Violation(7, machine.label, "it does not start with its own keys", self.now)
+                raise Violation(7, machine.label, "the agent rejects its own keys", self.now)
             self.happened["foreign key refused"] += 1
             return
         counter = replica.fold.clock.get(machine.member.actor, 0)
-        if not guard.fits(disk.epoch, counter, replica.fold.clock):
-            guard.restored = True
-            guard.least, guard.ceiling = 0, max(guard.ceiling, counter)
-        disk.epoch = max(disk.epoch, guard.epoch) + 1
-        guard.epoch = disk.epoch
+        if not watermark.fits(disk.epoch, counter, replica.fold.clock):
+            watermark.restored = True
+            watermark.least, watermark.ceiling = 0, max(watermark.ceiling, counter)
+        disk.epoch = max(disk.epoch, watermark.epoch) + 1
+        watermark.epoch = disk.epoch
         machine.life += 1
         now = machine.now(self.now)
         rows = disk.health[-1] if disk.health else {}
         streams = {name: decode_stream(blob, now) for name, blob in rows.items() if name != machine.name}
         machine.engine = product_hooks.make_engine(
-            member, replica, streams, disk.epoch, self.random.randbytes(16), machine.bootstrap, guard.restored,
+            member, replica, streams, disk.epoch, self.random.randbytes(16), machine.bootstrap, watermark.restored,
             Random(self.random.getrandbits(64)), now, self.collect_edits,
         )  # fmt: skip
         machine.paused, machine.since_ms, machine.crash_at, machine.writing = False, self.now, -1, None
         machine.inbox, machine.links, machine.apply_due = [], {}, -1
-        self.trace.note(self.now, machine.label, "*", f"started, epoch {disk.epoch}{', restored' if guard.restored else ''}")
+        self.trace.note(self.now, machine.label, "*", f"started, epoch {disk.epoch}{', restored' if watermark.restored else ''}")
         self.observer.started(machine)
         self._pump.perform(machine, machine.engine.start(now))
         self._pump.tick_at(machine, self.now + self.random.randrange(1, TICK_MS))
@@ -107,7 +107,10 @@ class World(Ground):
         return product_hooks.make_replica(fake_keys.CLUSTER, disk.rows, disk.base)
 
     def crash(self, machine: Machine) -> None:
-        """As SIGKILL or a power cut: a transaction under way is on the disk whole or not at all; the last health rows may be lost."""
+        """Kill the process, like SIGKILL or a power failure.
+
+        A transaction in progress is either fully written or lost. The latest health rows may be lost.
+        """
         engine = machine.engine
         assert engine is not None
         self.trace.note(self.now, machine.label, "*", "crashed")
@@ -117,9 +120,9 @@ class World(Ground):
             keep = self.disks.randrange(len(machine.disk.health))
             del machine.disk.health[keep + 1 :]
         if (writing := machine.writing) is not None:
-            kept = self.disks.random() < 0.5
-            self.happened["torn commit kept" if kept else "torn commit lost"] += 1
-            if kept:
+            persisted = self.disks.random() < 0.5
+            self.happened["torn commit kept" if persisted else "torn commit lost"] += 1
+            if persisted:
                 self._pump.storage.persist(machine, writing)
             else:
                 self.observer.lost(machine, writing)
@@ -130,13 +133,16 @@ class World(Ground):
             link.reset()
         machine.links = {}
         for other in self.machines.values():
-            theirs = other.links.get(machine.key)
-            if theirs is not None and theirs.up and theirs.target == machine.label:
-                self.wires.link_lost(other, theirs, self.random.randint(1, 5))
+            peer_link = other.links.get(machine.key)
+            if peer_link is not None and peer_link.up and peer_link.target == machine.label:
+                self.wires.link_lost(other, peer_link, self.random.randint(1, 5))
         self.observer.crashed(machine)
 
     def pause(self, machine: Machine, *, suspended: bool = False) -> None:
-        """As SIGSTOP: its connections stand, what arrives waits. `suspended`: its kernel stands still too, and answers nobody."""
+        """Pause the process, like SIGSTOP: its connections stay open and its input is queued.
+
+        With `suspended`, the kernel is paused too, so its peers' connections time out.
+        """
         machine.paused, machine.suspended, machine.since_ms = True, suspended, self.now
         self.trace.note(self.now, machine.label, "*", "suspended" if suspended else "stopped")
         if suspended:
@@ -150,34 +156,34 @@ class World(Ground):
                     self.wires.link_lost(other, link, 1)
 
     def resume(self, machine: Machine) -> None:
-        """As SIGCONT, or as a machine that wakes up and finds its connections dead."""
+        """Resume the process, like SIGCONT. After a long suspend, it finds that its connections are dead."""
         if machine.engine is None or not machine.paused:
             return
-        life = machine.life
-        lost = machine.suspended and self.now - machine.since_ms >= DEAD_AFTER_MS
+        incarnation = machine.life
+        timed_out = machine.suspended and self.now - machine.since_ms >= DEAD_AFTER_MS
         machine.paused, machine.since_ms = False, self.now
         self.trace.note(self.now, machine.label, "*", "goes on")
         waiting, machine.inbox = machine.inbox, []
         if self.random.random() < 0.5:
             self._pump.dispatch(machine, Tick())
-        for arrived in waiting:
-            if machine.life != life:
+        for inbound in waiting:
+            if machine.life != incarnation:
                 return
-            self._pump.hear(machine, arrived)
-        if machine.life != life:
+            self._pump.hear(machine, inbound)
+        if machine.life != incarnation:
             return
-        if lost:
+        if timed_out:
             for link in list(machine.links.values()):
                 if link.up:
                     self.wires.link_lost(machine, link, 1)
         self._pump.dispatch(machine, Tick())
 
     def save_copy(self, machine: Machine) -> None:
-        """A backup or an image of its storage, as it is now."""
+        """Take a backup of the machine's current storage."""
         machine.copy = Copy(machine.disk.copy(), machine.guard.copy(), dict(machine.host))
 
     def restore(self, machine: Machine, *, whole: bool) -> None:
-        """Put its copy back while its process is down: the database alone, or the whole machine."""
+        """Restore the database, or the whole machine, from the backup. The process must be down."""
         assert machine.engine is None and machine.copy is not None
         before = machine.disk
         machine.disk = machine.copy.disk.copy()
@@ -189,7 +195,7 @@ class World(Ground):
         self.observer.replaced(machine, before)
 
     def wipe(self, machine: Machine) -> None:
-        """Its database is gone while its process is down; the guard file is still there, which names its peers."""
+        """Delete the database, but keep the watermark file, which lists the peers. The process must be down."""
         assert machine.engine is None
         before = machine.disk
         machine.disk = Disk()
@@ -198,9 +204,9 @@ class World(Ground):
         self.observer.replaced(machine, before)
 
     def smuggle(self, relay: Machine, author: Member, changes: Mapping[str, Options | None], seen: Disk | None = None) -> None:
-        """While its process is down, put an edit of another member in its log: it will pass that on.
+        """Inject an edit by `author` into the log of `relay`, which will forward it. The process must be down.
 
-        It stands on all that is there, or is dated back to an older disk, `seen`.
+        The edit's context is everything on the relay's disk, unless it is backdated to the older disk `seen`.
         """
         assert relay.engine is None
         seen = seen or relay.disk
@@ -210,7 +216,7 @@ class World(Ground):
         self.happened["traitor's edit relayed"] += 1
 
     def clone(self, machine: Machine) -> Machine:
-        """A second machine from an image of this one as it is now: the same keys, the same address."""
+        """Create a second machine from a current image of this one, with the same keys and the same address."""
         twin = self.add(machine.member, label=f"{machine.label}'")
         twin.disk, twin.guard, twin.host = machine.disk.copy(), machine.guard.copy(), dict(machine.host)
         twin.bootstrap, twin.condition, twin.speaks, twin.clone = machine.bootstrap, dict(machine.condition), machine.speaks, True
@@ -219,17 +225,17 @@ class World(Ground):
         return twin
 
     def destroy(self, machine: Machine) -> None:
-        """It never comes back."""
+        """Shut the machine down permanently."""
         if machine.engine is not None:
             self.crash(machine)
         machine.gone = True
         self.observer.shut_out(machine)
 
-    # -- what users and tests do --------------------------------------------------------------------------------------
+    # -- actions of users and tests -----------------------------------------------------------------------------------
 
     @property
     def admins(self) -> list[Machine]:
-        """The machines on which an admin could write now."""
+        """The running machines that currently have the admin role."""
         return [m for m in self.members if m.up and (me := m.running.member) is not None and me.role is Role.ADMIN and me.active]
 
     def edit(
@@ -240,15 +246,15 @@ class World(Ground):
         kind: str = CHANGE,
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
     ) -> int:
-        """A user's write on this machine; returns the number of the request."""
+        """Submit a user's write on this machine, and return the request number."""
         self._requests += 1
         wall = (WALL_EPOCH_MS + self.now + machine.wall_ms) / 1000
-        room = machine.engine is not None and machine.guard.ceiling > machine.engine.replica.fold.clock.get(machine.member.actor, 0)
-        self._pump.dispatch(machine, LocalEdit(self._requests, changes, wall, f"u{self._requests}", kind, covers or {}, reserved=room))
+        reserved = machine.engine is not None and machine.guard.ceiling > machine.engine.replica.fold.clock.get(machine.member.actor, 0)
+        self._pump.dispatch(machine, LocalEdit(self._requests, changes, wall, f"u{self._requests}", kind, covers or {}, reserved=reserved))
         return self._requests
 
     def report(self, machine: Machine, states: Mapping[str, str]) -> None:
-        """What the host's maps are like now."""
+        """Report the current states of the host's maps to its engine."""
         machine.condition = dict(states)
         wall = (WALL_EPOCH_MS + self.now + machine.wall_ms) / 1000
         cells = tuple(Cell("multipath.map", wwid, state, observed_at=wall) for wwid, state in states.items())
@@ -256,4 +262,4 @@ class World(Ground):
 
 
 Action = Callable[[World, Random], bool]
-"""Something that users do or that goes wrong, by chance; whether there was anything to do it to."""
+"""A random user action or fault. It returns False if there was no suitable target."""
