@@ -1,1 +1,1 @@
-"""Drills: faults done to clusters of real processes, with what is promised for each."""
+"""Fault drills: each injects one fault into a cluster of real processes and checks the behaviour that Pathmesh guarantees for it."""

@@ -1,4 +1,4 @@
-"""All drills, and samples of them."""
+"""The catalogue of all drills, and random sampling from it."""
 
 import random
 
@@ -6,12 +6,12 @@ from scripts.drills.drill import Drill
 from scripts.drills.faults import clients, clocks, crashes, damage, disks, hosts, members, network, restores, users, versions, web
 
 _MODULES = (clients, clocks, crashes, damage, disks, hosts, members, network, restores, users, versions, web)
-_GROUPS = [[each for each in vars(module).values() if isinstance(each, Drill)] for module in _MODULES]
-DRILLS = {each.name: each for each in sorted((each for group in _GROUPS for each in group), key=lambda each: each.number)}
+_GROUPS = [[value for value in vars(module).values() if isinstance(value, Drill)] for module in _MODULES]
+DRILLS = {drill.name: drill for drill in sorted((drill for group in _GROUPS for drill in group), key=lambda drill: drill.number)}
 
 
 def sample(seed: int) -> list[Drill]:
-    """One short drill of each module that has any."""
-    chance = random.Random(seed)
-    chosen = [chance.choice(short) for group in _GROUPS if (short := [each for each in group if not each.long])]
-    return sorted(chosen, key=lambda each: each.number)
+    """Return one random short drill from each module that has any."""
+    rng = random.Random(seed)
+    chosen = [rng.choice(short) for group in _GROUPS if (short := [drill for drill in group if not drill.long])]
+    return sorted(chosen, key=lambda drill: drill.number)

@@ -1,4 +1,4 @@
-"""The process of one drill, as the runner starts it: NAME DIRECTORY SEED. It prints the outcome as JSON."""
+"""The child process that runs one drill. Its arguments are NAME DIRECTORY SEED, and it prints the result as JSON."""
 
 import dataclasses
 import json

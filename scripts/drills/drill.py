@@ -1,4 +1,4 @@
-"""A drill, how it is judged, and the line that tells it."""
+"""The definition of a drill, the evaluation of its result, and its report line."""
 
 import traceback
 from collections.abc import Callable
@@ -14,7 +14,7 @@ Act = Callable[[Rig], str]
 
 @dataclass(frozen=True)
 class Outcome:
-    """How a drill went. `lost` is None where it broke off with the fault still on, or not every node could be asked."""
+    """The result of a drill. `lost` is None if the drill aborted with the fault still active, or if a node could not be queried."""
 
     verdict: Literal["ok", "BROKEN", "LOST", "skipped"]
     seen: str
@@ -29,7 +29,7 @@ class Outcome:
 
 @dataclass(frozen=True)
 class Drill:
-    """One fault. `how` says what stands in for the real thing; `long` keeps it out of samples."""
+    """One fault scenario. `how` describes how the real fault is approximated. A `long` drill is excluded from samples."""
 
     number: int
     promised: str
@@ -43,33 +43,33 @@ class Drill:
         return self.act.__name__.replace("_", "-")
 
     def play(self, rig: Rig) -> Outcome:
-        """Do the fault, and count what is lost."""
+        """Inject the fault, wait for the cluster to converge, and count the lost edits."""
         try:
-            seen, kept, settled = self.act(rig), True, True
+            observed, passed, settled = self.act(rig), True, True
             rig.settle()
         except Unavailable as reason:
             return Outcome("skipped", str(reason))
-        except Exception as fault:
+        except Exception as error:
             traceback.print_exc()
-            seen, kept, settled = f"{type(fault).__name__}: {fault}"[:600], False, isinstance(fault, EditsMissing)
+            observed, passed, settled = f"{type(error).__name__}: {error}"[:600], False, isinstance(error, EditsMissing)
         try:
             lost = len(rig.ledger.missing(rig.holders)) if settled else None
         except (OSError, KeyError, HTTPException):
-            lost, kept = None, False
-        return Outcome("LOST" if lost else "ok" if kept else "BROKEN", seen, len(rig.ledger.acknowledged), lost, rig.healed)
+            lost, passed = None, False
+        return Outcome("LOST" if lost else "ok" if passed else "BROKEN", observed, len(rig.ledger.acknowledged), lost, rig.healed)
 
     def line(self, outcome: Outcome) -> str:
-        """The outcome in one line."""
+        """Format the result as one line."""
         head = f"{self.number:2} {self.name:20} {outcome.verdict:7}"
-        seen = " ".join(outcome.seen.split())
+        observed = " ".join(outcome.seen.split())
         if outcome.verdict == "skipped":
-            return f"{head} {seen}"
+            return f"{head} {observed}"
         lost = f"{'?' if outcome.lost is None else outcome.lost} of {outcome.acknowledged}"
         healed = "-" if outcome.healed is None or outcome.failed else f"{outcome.healed:.1f} s"
         how = f" | how: {self.how}" if self.how else ""
-        return f"{head} lost {lost:9} healed {healed:>6} | promised: {self.promised} | seen: {seen}{how}"
+        return f"{head} lost {lost:9} healed {healed:>6} | promised: {self.promised} | seen: {observed}{how}"
 
 
 def drill(number: int, promised: str, *, how: str = "", need: Need | None = None, long: bool = False) -> Callable[[Act], Drill]:
-    """Makes a drill of a function."""
+    """Return a decorator that turns a function into a `Drill`."""
     return lambda act: Drill(number, promised, act, how, need, long)

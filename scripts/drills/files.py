@@ -1,4 +1,4 @@
-"""What is done to a node's files."""
+"""Helpers that corrupt, back up and restore a node's files."""
 
 import shutil
 from pathlib import Path
@@ -7,35 +7,35 @@ from scripts.cluster.nodes import Node
 
 
 def flip(path: Path, offset: int | None = None, bit: int = 0) -> None:
-    """Turn one bit, in the middle unless a byte is named."""
+    """Flip one bit of the byte at `offset`, by default in the middle of the file."""
     data = bytearray(path.read_bytes())
     data[len(data) // 2 if offset is None else offset] ^= 1 << bit
     path.write_bytes(data)
 
 
 def cut(path: Path) -> None:
-    """Take the second half away."""
+    """Truncate the file to half its size."""
     path.write_bytes(path.read_bytes()[: path.stat().st_size // 2])
 
 
 def back_up(node: Node, name: str) -> Path:
-    """A plain copy of the state directory. Files that go meanwhile are left out."""
+    """Copy the state directory file by file. Files that disappear during the copy are skipped."""
     copy = node.directory / name
     try:
         shutil.copytree(node.directory / "state", copy)
-    except shutil.Error as faults:
-        if any("No such file" not in why for _, _, why in faults.args[0]):
+    except shutil.Error as errors:
+        if any("No such file" not in reason for _, _, reason in errors.args[0]):
             raise
     return copy
 
 
 def put_back(node: Node, copy: Path) -> None:
-    """Stop the agent, and replace its state directory."""
+    """Stop the agent, and replace its state directory with the copy."""
     node.stop(seconds=60)
     shutil.rmtree(node.directory / "state")
     shutil.copytree(copy, node.directory / "state")
 
 
 def contents(directory: Path) -> dict[Path, bytes]:
-    """Every file below a directory."""
+    """Return the content of every file below a directory."""
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}

@@ -1,4 +1,4 @@
-"""What one drill works on: its cluster, its ledger and its stopwatch."""
+"""The harness of one drill: its cluster, its record of acknowledged edits, and its recovery timer."""
 
 import contextlib
 import random
@@ -13,11 +13,14 @@ from scripts.drills.waits import command, token, until
 
 
 class EditsMissing(AssertionError):
-    """Acknowledged edits did not come, though nothing was in their way."""
+    """Acknowledged edits did not reach all nodes, although no fault was active."""
 
 
 class Rig:
-    """`holders` are the nodes that must have every acknowledged edit in the end; `healed` is the longest healing, in seconds."""
+    """The environment of one drill.
+
+    `replicas` are the nodes that must have every acknowledged edit at the end. `recovery_seconds` is the longest measured recovery.
+    """
 
     def __init__(self, directory: Path, seed: int, patience: float = PATIENCE) -> None:
         self.directory = directory
@@ -29,14 +32,14 @@ class Rig:
         self._patience = patience
 
     def prepare(self, count: int, *, relayed: bool = False, web: bool = False) -> list[Node]:
-        """Nodes that have settings, and nothing else yet."""
+        """Create nodes that have settings, but are not initialised or started."""
         self.cluster = Cluster(self.directory, count, relayed=relayed, web=web)
         for node in self.cluster.nodes:
             write_luns(node)
         return self.cluster.nodes
 
     def found(self, *roles: str, prefix: tuple[str, ...] = ()) -> None:
-        """The first node makes the cluster and one edit; the next ones join in these roles."""
+        """Create the cluster on the first node, join the next nodes with these roles, and write one edit."""
         first, *others = self.holders = self.cluster.nodes[: 1 + len(roles)]
         command(first, "init", "--cluster", "rehearsal", prefix=prefix)
         first.start_agent(prefix=prefix)
@@ -47,7 +50,7 @@ class Rig:
         self.settle()
 
     def start(self, *roles: str, spare: int = 0, relayed: bool = False, web: bool = False) -> list[Node]:
-        """A running cluster of an admin and members in these roles, then spare nodes that have not joined."""
+        """Start a cluster of one admin and members with these roles. Return them, followed by spare nodes that have not joined."""
         nodes = self.prepare(1 + len(roles) + spare, relayed=relayed, web=web)
         self.found(*roles)
         if relayed:
@@ -55,29 +58,29 @@ class Rig:
         return nodes
 
     def settle(self) -> None:
-        """Until all holders have every acknowledged edit, and one state."""
+        """Wait until all replicas have every acknowledged edit and the same state hash."""
         for node in self.holders:
             node.wait_ready()
         try:
             wait_for("all have every acknowledged edit", lambda: not self.ledger.missing(self.holders), self._patience, 0.1)
-        except NotReached as fault:
-            raise EditsMissing(fault) from None
-        until("all have one state", lambda: len({node.get("/v1/dump")["state_hash"] for node in self.holders}) == 1)
+        except NotReached as error:
+            raise EditsMissing(error) from None
+        until("all nodes have the same state", lambda: len({node.get("/v1/dump")["state_hash"] for node in self.holders}) == 1)
 
     @contextlib.contextmanager
     def healing(self) -> Iterator[None]:
-        """Times what ends a fault, and the settling after it."""
-        began = time.monotonic()
+        """Measure the time that the block takes to end a fault, plus the time until the cluster converges."""
+        started = time.monotonic()
         yield
         self.settle()
-        self.healed = max(self.healed or 0.0, time.monotonic() - began)
+        self.healed = max(self.healed or 0.0, time.monotonic() - started)
 
     def bring_back(self, node: Node) -> None:
-        """Start an agent; it has healed when it has everything, and the others take a new edit of it."""
+        """Start an agent, and measure the time until it has all edits and its peers have accepted a new edit from it."""
         with self.healing():
             node.start_agent()
             self.writes_again(node)
 
     def writes_again(self, node: Node) -> None:
-        """Until the node takes an edit."""
-        until(f"{node.name} takes edits again", lambda: self.ledger.offer(node).status == 200)
+        """Wait until the node accepts an edit."""
+        until(f"{node.name} accepts edits again", lambda: self.ledger.offer(node).status == 200)

@@ -1,4 +1,4 @@
-"""Being another local user towards a node; for root."""
+"""Helpers to access a node as another local user. They require root."""
 
 import contextlib
 import grp
@@ -12,7 +12,7 @@ NOBODY = 65534
 
 
 def node_with_groups(rig: Rig) -> tuple[Node, int, int]:
-    """A running node that others can walk to, its readers' group and its writers'. They are any two that the machine has."""
+    """Start a node whose socket other users can reach. Return it with its reader and admin group ids, which are any two local groups."""
     readers, writers, *_ = (group for group in grp.getgrall() if group.gr_gid not in (0, NOBODY))
     [node] = rig.prepare(1, web=True)
     node.settings = {"api": {"group": readers.gr_name, "admin_group": writers.gr_name}}
@@ -25,7 +25,7 @@ def node_with_groups(rig: Rig) -> tuple[Node, int, int]:
 
 @contextlib.contextmanager
 def nobody_in(*groups: int) -> Iterator[None]:
-    """This process is nobody, in these groups. Connections that it makes meanwhile stay that user's."""
+    """Temporarily run as the user `nobody` with these groups. Connections opened in the block keep that user's credentials."""
     own_group, own_groups = os.getegid(), os.getgroups()
     os.setgroups(groups)
     os.setegid(NOBODY)

@@ -1,4 +1,4 @@
-"""What some drills need of the machine, and why it may not be there."""
+"""The host capabilities that some drills require, and checks for them."""
 
 import enum
 import os
@@ -11,7 +11,7 @@ OWN_MOUNTS = ("unshare", "--mount") if os.geteuid() == 0 else ("unshare", "--map
 
 
 class Need(enum.Enum):
-    """Something that not every user has on every machine."""
+    """A capability that is not available to every user on every machine."""
 
     ROOT = "root and setpriv, to be other users"
     MOUNTS = "a tmpfs in a mount namespace of its own"
@@ -19,18 +19,18 @@ class Need(enum.Enum):
 
 
 class Unavailable(Exception):
-    """A drill found that the machine lacks something; it is skipped."""
+    """The machine lacks something that the drill requires, so the drill is skipped."""
 
 
 def why_not(need: Need, directory: Path) -> str:
-    """Tries it; the reason if it cannot be had, else nothing."""
-    trial = {
+    """Test a requirement. Return the reason why it is not met, or an empty string if it is."""
+    probe = {
         Need.ROOT: ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "true"),
         Need.MOUNTS: (*OWN_MOUNTS, "mount", "-t", "tmpfs", "none", str(directory)),
         Need.HISTORY: ("git", "-C", str(CHECKOUT), "cat-file", "-e", f"{RELEASED}^{{tree}}"),
     }[need]
     try:
-        done = subprocess.run(trial, capture_output=True, text=True, timeout=60, check=False)
+        result = subprocess.run(probe, capture_output=True, text=True, timeout=60, check=False)
     except FileNotFoundError:
-        return f"needs {need.value}: {trial[0]} is not installed"
-    return f"needs {need.value}: {done.stderr}" if done.returncode else ""
+        return f"needs {need.value}: {probe[0]} is not installed"
+    return f"needs {need.value}: {result.stderr}" if result.returncode else ""

@@ -1,4 +1,4 @@
-"""Runs each drill in a process group of its own, so that neither an agent nor a mount outlives it."""
+"""The runner that starts each drill in its own process group, so that no agent or mount outlives the drill."""
 
 import contextlib
 import json
@@ -18,30 +18,30 @@ DRILL_SECONDS = 1200
 
 
 def run(drill: Drill, top: Path, seed: int, stop: threading.Event) -> Outcome:
-    """One drill in a directory below `top`, which stays if it fails. `stop` ends it early."""
+    """Run one drill in a directory below `root`, which is kept if the drill fails. Setting `stop` aborts the drill."""
     if drill.need and (reason := why_not(drill.need, top)):
         return Outcome("skipped", reason)
     directory = top / str(drill.number)
     directory.mkdir()
     prefix = OWN_MOUNTS if drill.need is Need.MOUNTS else ()
     command = [*prefix, sys.executable, "-m", "scripts.drills.child", drill.name, str(directory), str(seed)]
-    # Hundreds of programs are started, so bytecode is kept; promises are assertions, so those stay on.
+    # A drill starts hundreds of processes, so bytecode caching is enabled. Its checks are assertions, so optimisation is disabled.
     env = os.environ | {"PYTHONDONTWRITEBYTECODE": "", "PYTHONOPTIMIZE": ""}
-    began = time.monotonic()
+    started = time.monotonic()
     with (
         (directory / "drill.log").open("wb") as log,
         subprocess.Popen(
             command, cwd=CHECKOUT, env=env, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, process_group=0
         ) as child,
     ):
-        while child.poll() is None and time.monotonic() < began + DRILL_SECONDS and not stop.wait(0.1):
+        while child.poll() is None and time.monotonic() < started + DRILL_SECONDS and not stop.wait(0.1):
             pass
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
-        said, _ = child.communicate()
-    if not said:
-        return Outcome("BROKEN", f"no outcome after {time.monotonic() - began:.0f} s; exit {child.returncode}")
-    outcome = Outcome(**json.loads(said))
+        output, _ = child.communicate()
+    if not output:
+        return Outcome("BROKEN", f"no outcome after {time.monotonic() - started:.0f} s; exit {child.returncode}")
+    outcome = Outcome(**json.loads(output))
     if not outcome.failed:
         shutil.rmtree(directory)
     return outcome

@@ -1,1 +1,1 @@
-"""The faults, by what they strike. Each is a function that checks its promise and returns what it saw."""
+"""The drills, grouped by the component that fails. Each is a function that asserts its guarantee and returns what it observed."""

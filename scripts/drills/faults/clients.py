@@ -1,4 +1,4 @@
-"""Clients of the local socket that are many, slow or wrong."""
+"""Drills with numerous, slow or malformed clients on the local socket."""
 
 import contextlib
 import socket
@@ -17,13 +17,13 @@ from store.limits import limit
 
 def _connect(node: Node) -> socket.socket:
     connection = socket.socket(socket.AF_UNIX)
-    connection.connect(str(node.socket))  # blocking: with a time-out, a full backlog is an error
+    connection.connect(str(node.socket))  # connect in blocking mode: with a timeout, a full backlog is an error
     connection.settimeout(PATIENCE)
     return connection
 
 
 def _status(connection: socket.socket, *pieces: bytes) -> str:
-    """Sends as much as is taken, and reads no more of the answer than its status; "closed" if none comes."""
+    """Send as much as the server accepts, and read only the response's status code. Return "closed" if there is no response."""
     with contextlib.suppress(ConnectionError):
         for piece in pieces:
             connection.sendall(piece)
@@ -36,7 +36,7 @@ def _head(request: str, *headers: str) -> bytes:
     return "\r\n".join((f"{request} HTTP/1.1", "host: localhost", *headers, "", "")).encode()
 
 
-@drill(35, "many clients are served up to a bound, and the node stays in its cluster")
+@drill(35, "clients are served up to a limit, and the node stays in its cluster")
 def many_clients(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     together(n1, n2)
@@ -50,62 +50,62 @@ def many_clients(rig: Rig) -> str:
         polled = pool.map(poll, range(60))
         rig.ledger.write(n2)
         assert all(statuses == {200} for statuses in polled), "a poller was refused"
-    with contextlib.ExitStack() as held:
-        statuses = Counter(_status(held.enter_context(_connect(n1)), _head("GET /v1/whoami")) for _ in range(100))
+    with contextlib.ExitStack() as stack:
+        statuses = Counter(_status(stack.enter_context(_connect(n1)), _head("GET /v1/whoami")) for _ in range(100))
         assert statuses.keys() == {"200", "503"} and statuses["200"] <= limit("api_clients"), statuses
-        assert n2.get("/v1/nodes/n1")["state"] != "offline", "the peer lost it"
+        assert n2.get("/v1/nodes/n1")["state"] != "offline", "the peer shows the node as offline"
     with rig.healing():
         rig.writes_again(n1)
-    return f"60 pollers of the status served; of 100 that stay {statuses['200']} served, {statuses['503']} got 503"
+    return f"60 pollers of the status served; of 100 idle connections, {statuses['200']} served, {statuses['503']} got 503"
 
 
-@drill(36, "clients that do not take a large answer hold up nobody", how="they read its first bytes, then nothing", long=True)
+@drill(36, "clients that stop reading a large response block no one", how="they read only the first bytes", long=True)
 def slow_readers(rig: Rig) -> str:
     [node] = rig.start()
     changes = [{"key": f"wwid/36001405e{number:024x}", "new": True, "set": {"comment": "x" * 250}} for number in range(1500)]
-    answer = edit(node, "POST", "/v1/config/edits", {"changes": changes})
-    assert answer.status == 200, answer.body[:300]
+    response = edit(node, "POST", "/v1/config/edits", {"changes": changes})
+    assert response.status == 200, response.body[:300]
     size, before = len(node.ask("GET", "/v1/config").body), peak_mib(node)
-    with contextlib.ExitStack() as held:
+    with contextlib.ExitStack() as stack:
         for _ in range(20):
-            assert _status(held.enter_context(_connect(node)), _head("GET /v1/config")) == "200", "a reader was refused"
-        began = time.monotonic()
+            assert _status(stack.enter_context(_connect(node)), _head("GET /v1/config")) == "200", "a reader was refused"
+        started = time.monotonic()
         for _ in range(20):
             rig.ledger.write(node)
-        took = time.monotonic() - began
-    return f"20 edits in {took:.1f} s beside 20 readers of {size // 1000} kB; memory +{peak_mib(node) - before} MiB"
+        elapsed = time.monotonic() - started
+    return f"20 edits in {elapsed:.1f} s alongside 20 readers of {size // 1000} kB; memory +{peak_mib(node) - before} MiB"
 
 
-@drill(37, "requests that are too large, too deep or no HTTP are refused, and not kept in memory")
+@drill(37, "requests that are too large, too deeply nested or not HTTP are rejected without being buffered")
 def bad_requests(rig: Rig) -> str:
     [node] = rig.start()
     before, mib = peak_mib(node), b" " * 2**20
     post = ("POST /v1/config/wwids", "content-type: application/json", f"if-match: {node.ask('GET', '/v1/config').digest}")
-    tries = {f"{size} MiB": ([_head(*post, f"content-length: {size * len(mib)}"), *[mib] * size], {"413"}) for size in (2, 40, 100)}
-    tries["chunked"] = [_head(*post, "transfer-encoding: chunked"), *[b"100000\r\n" + mib + b"\r\n"] * 100, b"0\r\n\r\n"], {"413"}
-    tries["deep JSON"] = [_head(*post, "content-length: 100000"), b"[" * 100_000], {"400"}
-    tries["long head"] = [_head("GET /healthz", "filler: " + "x" * len(mib))], {"400", "431", "closed"}
-    tries["no HTTP"] = [bytes(range(256)) + b"\r\n\r\n"], {"400", "closed"}
-    seen = []
-    for name, (pieces, allowed) in tries.items():
+    attempts = {f"{size} MiB": ([_head(*post, f"content-length: {size * len(mib)}"), *[mib] * size], {"413"}) for size in (2, 40, 100)}
+    attempts["chunked"] = [_head(*post, "transfer-encoding: chunked"), *[b"100000\r\n" + mib + b"\r\n"] * 100, b"0\r\n\r\n"], {"413"}
+    attempts["deep JSON"] = [_head(*post, "content-length: 100000"), b"[" * 100_000], {"400"}
+    attempts["long head"] = [_head("GET /healthz", "filler: " + "x" * len(mib))], {"400", "431", "closed"}
+    attempts["no HTTP"] = [bytes(range(256)) + b"\r\n\r\n"], {"400", "closed"}
+    results = []
+    for name, (pieces, allowed) in attempts.items():
         with _connect(node) as connection:
             status = _status(connection, *pieces)
-        seen.append(f"{name}: {status}")
-        assert status in allowed, seen
+        results.append(f"{name}: {status}")
+        assert status in allowed, results
     grown = peak_mib(node) - before
     assert grown < 40, f"memory grew by {grown} MiB"
     rig.ledger.write(node)
-    return f"{', '.join(seen)}; memory +{grown} MiB"
+    return f"{', '.join(results)}; memory +{grown} MiB"
 
 
-@drill(38, "event streams are bounded, and refused ones keep nobody out")
+@drill(38, "event streams are limited, and rejected streams block no other client")
 def many_streams(rig: Rig) -> str:
     [node] = rig.start()
     request = _head("GET /v1/events", "accept: text/event-stream")
-    with contextlib.ExitStack() as held:
-        statuses = Counter(_status(held.enter_context(_connect(node)), request) for _ in range(200))
+    with contextlib.ExitStack() as stack:
+        statuses = Counter(_status(stack.enter_context(_connect(node)), request) for _ in range(200))
         assert statuses.keys() == {"200", "503"} and statuses["200"] <= limit("event_streams"), statuses
         rig.ledger.write(node)
-    with rig.healing(), contextlib.ExitStack() as held:
-        until("a new stream is served", lambda: _status(held.enter_context(_connect(node)), request) == "200")
-    return f"{statuses['200']} served, {statuses['503']} got 503; an edit passed meanwhile"
+    with rig.healing(), contextlib.ExitStack() as stack:
+        until("a new stream is served", lambda: _status(stack.enter_context(_connect(node)), request) == "200")
+    return f"{statuses['200']} served, {statuses['503']} got 503; a concurrent edit succeeded"

@@ -1,4 +1,4 @@
-"""Wall clocks that are wrong."""
+"""Drills with incorrect wall clocks."""
 
 import sys
 
@@ -13,23 +13,23 @@ DAY = 86_400
 
 
 def _shifted(seconds: int) -> tuple[str, ...]:
-    """What runs a Python program under a wrong wall clock."""
+    """Return a command prefix that runs a Python program with its wall clock shifted by `seconds`."""
     shift = f"import runpy, sys, time; right = time.time; time.time = lambda: right() + {seconds}"
     return (sys.executable, "-c", f"{shift}; del sys.argv[0]; runpy.run_path(sys.argv[0], run_name='__main__')")
 
 
-@drill(14, "a token holds whatever the clocks say, and join names the cluster that it led to", how=HOW)
+@drill(14, "a token is valid regardless of clock skew, and join prints the cluster's name", how=HOW)
 def token_and_clocks(rig: Rig) -> str:
     n1, n2, n3 = rig.start(spare=2)
     ahead = command(n2, "join", token(n1), prefix=_shifted(DAY))
     n1.stop(seconds=PATIENCE)
     n1.start_agent(prefix=_shifted(-DAY))
-    for said in (ahead, command(n3, "join", token(n1))):
-        assert n1.get("/v1/whoami")["cluster"] in said, said
+    for output in (ahead, command(n3, "join", token(n1))):
+        assert n1.get("/v1/whoami")["cluster"] in output, output
     return "joined with the joiner a day ahead, and with the sponsor a day behind; the cluster was named"
 
 
-@drill(33, "clocks that are 400 days off order nothing", how=HOW)
+@drill(33, "clocks that are 400 days off do not affect the order of edits", how=HOW)
 def wrong_clocks(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     rig.ledger.write(n1, LUN_A)
@@ -39,8 +39,8 @@ def wrong_clocks(rig: Rig) -> str:
         for node in (n2, n1):
             rig.settle()
             options = {"comment": f"by {node.name} at {days}"}
-            answer = edit(node, "PATCH", f"/v1/config/wwids/{LUN_A}", {"set": options})
-            assert answer.status == 200, answer.body
+            response = edit(node, "PATCH", f"/v1/config/wwids/{LUN_A}", {"set": options})
+            assert response.status == 200, response.body
             rig.ledger.acknowledged[LUN_A] = options
         tells(n1, "clock-skew")
-    return "the later edit won each time; clock-skew is told"
+    return "the later edit won each time; clock-skew is reported"

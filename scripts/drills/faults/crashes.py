@@ -1,4 +1,4 @@
-"""Agents that are killed, paused or away."""
+"""Drills with agents that are killed, paused or offline."""
 
 import os
 import signal
@@ -28,7 +28,7 @@ def random_kills(rig: Rig) -> str:
 
 @drill(
     2,
-    "an edit is stored before it is answered",
+    "an edit is stored before it is acknowledged",
     how="no power is cut: files are copied under a frozen agent, so a missing fsync would not show",
     long=True,
 )
@@ -44,16 +44,16 @@ def power_cut(rig: Rig) -> str:
             os.waitpid(pid(n2), os.WUNTRACED)
             images.append((back_up(n2, f"image-{number}"), set(rig.ledger.acknowledged)))
         n2.stop("agent", signal.SIGKILL)
-    for image, answered in images:
+    for image, acknowledged in images:
         put_back(n2, image)
         n2.start_agent()
-        lacking = answered & rig.ledger.missing([n2])
-        assert not lacking, f"{image.name} lacks {len(lacking)} acknowledged edits"
+        missing = acknowledged & rig.ledger.missing([n2])
+        assert not missing, f"{image.name} is missing {len(missing)} acknowledged edits"
     rig.bring_back(n1)
-    return f"each of {len(images)} images had all that was answered by then, with no peer to ask"
+    return f"each of {len(images)} images contained every edit acknowledged by then, without help from a peer"
 
 
-@drill(3, "all killed at once lose nothing, and one alone can write")
+@drill(3, "killing all agents together loses nothing, and a single node can then write")
 def all_killed(rig: Rig) -> str:
     nodes = rig.start("editor", "editor")
     with rig.ledger.writing(*nodes, pause=0.01):
@@ -71,25 +71,25 @@ def all_killed(rig: Rig) -> str:
     return f"{first.name} started and wrote alone"
 
 
-@drill(4, "an agent paused for 9 s or 30 s reads offline, and comes back", long=True)
+@drill(4, "an agent paused for 9 s or 30 s is shown as offline, and recovers", long=True)
 def paused(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     together(n1, n2)
-    noticed = []
+    detection_times = []
     for seconds in (9, 30):
-        began = time.monotonic()
+        started = time.monotonic()
         os.kill(pid(n2), signal.SIGSTOP)
         rig.ledger.write(n1)
         sees(n1, n2, "offline")
-        noticed.append(time.monotonic() - began)
-        time.sleep(max(0, seconds - noticed[-1]))  # the length of the fault
+        detection_times.append(time.monotonic() - started)
+        time.sleep(max(0, seconds - detection_times[-1]))  # the length of the fault
         with rig.healing():
             os.kill(pid(n2), signal.SIGCONT)
             together(n1, n2)
-    return f"offline after {noticed[0]:.1f} s and {noticed[1]:.1f} s"
+    return f"offline after {detection_times[0]:.1f} s and {detection_times[1]:.1f} s"
 
 
-@drill(8, "a node that was away gets what it missed", long=True)
+@drill(8, "a node that was offline catches up", long=True)
 def away(rig: Rig) -> str:
     n1, n2, n3 = rig.start("editor", "editor")
     n3.stop(seconds=PATIENCE)

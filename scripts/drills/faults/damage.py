@@ -1,4 +1,4 @@
-"""Files of a node that are damaged, or are another's."""
+"""Drills with node files that are corrupted or belong to another node."""
 
 import shutil
 import signal
@@ -13,36 +13,36 @@ from scripts.drills.harness import Rig
 from scripts.drills.waits import has_maps, refused, tells
 
 
-def _survives(rig: Rig, name: str, harm: Callable[[Path], object], ending: int = signal.SIGTERM) -> None:
-    """The second node comes back after this was done to a file of its state."""
+def _survives(rig: Rig, name: str, damage: Callable[[Path], object], stop_signal: int = signal.SIGTERM) -> None:
+    """Stop the second node, damage one file in its state directory, and check that the node recovers."""
     n1, n2 = rig.holders
-    n2.stop("agent", ending, PATIENCE)
-    harm(n2.directory / "state" / name)
+    n2.stop("agent", stop_signal, PATIENCE)
+    damage(n2.directory / "state" / name)
     rig.ledger.write(n1)
     rig.bring_back(n2)
 
 
-@drill(19, "a damaged database is filled again by peers", long=True)
+@drill(19, "a damaged database is rebuilt from peers", long=True)
 def database_damaged(rig: Rig) -> str:
     rig.start("editor")
-    for harm in (cut, Path.unlink):
-        _survives(rig, "pathmesh.db", harm)
-    for harm in (flip, cut, Path.unlink):
-        _survives(rig, "pathmesh.db-wal", harm, signal.SIGKILL)
+    for damage in (cut, Path.unlink):
+        _survives(rig, "pathmesh.db", damage)
+    for damage in (flip, cut, Path.unlink):
+        _survives(rig, "pathmesh.db-wal", damage, signal.SIGKILL)
     _survives(rig, "pathmesh.db-shm", lambda path: path.write_bytes(rig.chance.randbytes(32768)), signal.SIGKILL)
-    return "whole and writing after: database cut, deleted; WAL flipped, cut, deleted; -shm random"
+    return "recovered from: database truncated, deleted; WAL corrupted, truncated, deleted; -shm randomised"
 
 
-@drill(20, "one wrong bit in the database's header heals by itself")
+@drill(20, "a node recovers automatically from a flipped bit in the database header")
 def header_bit(rig: Rig) -> str:
     rig.start("editor")
-    offsets = (18, 47, rig.chance.randrange(100))  # with these two SQLite says "read-only" and "unsupported", not "damaged"
+    offsets = (18, 47, rig.chance.randrange(100))  # for the first two, SQLite reports "read-only" and "unsupported", not corruption
     for offset in offsets:
         _survives(rig, "pathmesh.db", lambda path, offset=offset: flip(path, offset, 4))
-    return f"whole and writing after a bit in each of the bytes {offsets}"
+    return f"recovered from a flipped bit in each of the bytes {offsets}"
 
 
-@drill(21, "one wrong bit in a stored edit is found and mended, and stops nobody else")
+@drill(21, "a flipped bit in a stored edit is detected and repaired, and affects no other node")
 def edit_bit(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     n1.start_host()
@@ -52,14 +52,14 @@ def edit_bit(rig: Rig) -> str:
     tells(n2, "edits-mended")
     rig.ledger.write(n2, LUN_B, alias="later")
     has_maps(n1, "storage-one", "later")
-    return "edits-mended; the peer went on applying"
+    return "edits-mended; the peer kept applying changes"
 
 
-@drill(22, "a node goes on without a good guard file", long=True)
+@drill(22, "a node recovers from a damaged guard file", long=True)
 def guard_damaged(rig: Rig) -> str:
     _, n2 = rig.start("editor")
-    for harm in (flip, cut, Path.unlink):
-        _survives(rig, "guard", harm)
+    for damage in (flip, cut, Path.unlink):
+        _survives(rig, "guard", damage)
 
     def directory_for_a_start(path: Path) -> None:
         path.unlink()
@@ -68,25 +68,25 @@ def guard_damaged(rig: Rig) -> str:
         path.rmdir()
 
     _survives(rig, "guard", directory_for_a_start)
-    return "went on: flipped, cut, deleted; a directory in its place is refused by name"
+    return "recovered from: corrupted, truncated, deleted; a directory in its place is rejected by name"
 
 
-@drill(23, "no start with a key file that is damaged or open to others", long=True)
+@drill(23, "the agent refuses to start if a key file is damaged or readable by others", long=True)
 def keys_damaged(rig: Rig) -> str:
     [node] = rig.start()
     node.stop(seconds=PATIENCE)
     keys = contents(node.directory / "keys")
-    for path, whole in keys.items():
-        for harm in (lambda path: flip(path, -20), lambda path: path.write_bytes(b""), lambda path: path.chmod(0o644)):
-            harm(path)
+    for path, original in keys.items():
+        for damage in (lambda path: flip(path, -20), lambda path: path.write_bytes(b""), lambda path: path.chmod(0o644)):
+            damage(path)
             refused(node, "agent", naming=path.name)
-            path.write_bytes(whole)
+            path.write_bytes(original)
             path.chmod(0o600)
     rig.bring_back(node)
     return f"each of {len(keys)} files refused by name: a bit of the secret flipped, empty, mode 0644"
 
 
-@drill(24, "no start with another member's keys")
+@drill(24, "the agent refuses to start with another member's keys")
 def foreign_keys(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     n2.stop(seconds=PATIENCE)
@@ -95,7 +95,7 @@ def foreign_keys(rig: Rig) -> str:
         for path in (n1.directory / "keys").glob(pattern):
             shutil.copy(path, n2.directory / "keys")
         refused(n2, "agent", naming=".key")
-    for path, whole in own.items():
-        path.write_bytes(whole)
+    for path, original in own.items():
+        path.write_bytes(original)
     rig.bring_back(n2)
     return "refused with its signing key, and with all its keys; back with its own"

@@ -1,4 +1,4 @@
-"""Disks that are full or read-only: small ones, in the drill's own mount namespace."""
+"""Drills with full or read-only disks. They use small tmpfs mounts in the drill's own mount namespace."""
 
 import contextlib
 import shutil
@@ -24,7 +24,7 @@ def _small_disk(directory: Path) -> Path:
 @contextlib.contextmanager
 def _full(disk: Path) -> Iterator[None]:
     with (disk / "filler").open("wb", buffering=0) as filler:
-        filler.write(bytes(8 * 2**20))  # as much as fits
+        filler.write(bytes(8 * 2**20))  # an unbuffered write stops when the disk is full
     assert shutil.disk_usage(disk).free == 0, "the disk is not full"
     yield
     (disk / "filler").unlink()
@@ -37,24 +37,24 @@ def _read_only(disk: Path) -> Iterator[None]:
     subprocess.run(["umount", "--lazy", disk], check=True)
 
 
-@drill(30, "on a full state disk writes are refused, and reads go on", need=Need.MOUNTS)
+@drill(30, "on a full state disk, writes are rejected and reads still work", need=Need.MOUNTS)
 def state_disk_full(rig: Rig) -> str:
     n1, n2 = rig.prepare(2)
     disk = _small_disk(n2.directory / "state")
     rig.found("editor")
     with _full(disk):
-        said = until("a write is refused", lambda: rig.ledger.offer(n2).json.get("detail"))
-        assert "disk is full" in said or "No space left" in said, said
+        detail = until("a write is refused", lambda: rig.ledger.offer(n2).json.get("detail"))
+        assert "disk is full" in detail or "No space left" in detail, detail
         rig.ledger.write(n1)
         n2.get("/v1/status")
     with rig.healing():
         rig.writes_again(n2)
-    return "the refusal names the full disk; status answered; with room the peer's edit came"
+    return "the error mentions the full disk; status worked; the peer's edit arrived once space was freed"
 
 
 @drill(
     31,
-    "no start on a full or read-only disk, and nothing is lost when it turns read-only",
+    "the agent refuses to start on a full or read-only disk, and loses nothing if the disk turns read-only",
     need=Need.MOUNTS,
     how="a read-only mount is laid over the running agent's directory; files that are open stay writable",
 )
@@ -68,11 +68,11 @@ def state_disk_unusable(rig: Rig) -> str:
             refused(node, "agent", naming=cause)
     node.start_agent()
     with _read_only(disk):
-        answer = rig.ledger.offer(node)
+        response = rig.ledger.offer(node)
         node.get("/v1/status")
         node.stop(seconds=PATIENCE)
     rig.bring_back(node)
-    return f"both starts refused with the cause; while it ran a write got {answer.status} {answer.json.get('code', '')}"
+    return f"both starts refused with the cause; while it ran a write got {response.status} {response.json.get('code', '')}"
 
 
 @drill(32, "apply is all or nothing where multipath's directory is full or read-only", need=Need.MOUNTS, long=True)
@@ -92,4 +92,4 @@ def host_disk_unusable(rig: Rig) -> str:
         aliases.append(alias)
         with rig.healing():
             has_maps(node, *aliases)
-    return f"{', '.join(codes)}; no file changed; applied later, unaided"
+    return f"{', '.join(codes)}; no file changed; applied automatically later"

@@ -1,4 +1,4 @@
-"""A multipathd that misbehaves, and configurations that are hard on a host."""
+"""Drills with a misbehaving multipathd, and with configurations that stress a host."""
 
 import contextlib
 import itertools
@@ -21,15 +21,15 @@ from scripts.drills.waits import has_maps, peak_mib, until
 
 @contextlib.contextmanager
 def _bad_daemon(node: Node, pieces: list[bytes]) -> Iterator[None]:
-    """In the simulated daemon's place, one that answers each question with a piece every 0.1 s, and no more."""
-    over = threading.Event()
+    """Replace the simulated multipathd with a server that answers each command with `pieces`, one every 0.1 s."""
+    stop = threading.Event()
 
     class Answering(socketserver.BaseRequestHandler):
         def handle(self) -> None:
             with contextlib.suppress(OSError):
-                while self.request.recv(1024) and not over.is_set():
+                while self.request.recv(1024) and not stop.is_set():
                     for piece in pieces:
-                        over.wait(0.1)
+                        stop.wait(0.1)
                         self.request.sendall(piece)
 
     node.stop("host", signal.SIGKILL)
@@ -39,12 +39,12 @@ def _bad_daemon(node: Node, pieces: list[bytes]) -> Iterator[None]:
         try:
             yield
         finally:
-            over.set()
+            stop.set()
             server.shutdown()
     node.host_socket.unlink()
 
 
-@drill(34, "a multipathd that hangs or talks nonsense is told, and the agent goes on", long=True)
+@drill(34, "a multipathd that hangs or sends garbage is reported, and the agent keeps running", long=True)
 def bad_daemon(rig: Rig) -> str:
     [node] = rig.prepare(1)
     node.settings = {"multipath": {"query_timeout_ms": 1000}}
@@ -54,25 +54,25 @@ def bad_daemon(rig: Rig) -> str:
     rig.ledger.write(node, LUN_A, alias="first", nodes="n1")
     has_maps(node, "first")
 
-    def reads(daemon: str, state: str) -> None:
+    def wait_for_states(daemon: str, state: str) -> None:
         until(f"the daemon reads {daemon}", lambda: node.get("/v1/nodes/n1")["daemon"] == daemon)
         until(f"the LUN reads {state}", lambda: node.get(f"/v1/luns/{LUN_A}")["nodes"]["n1"]["state"] == state)
 
     length = (4096).to_bytes(8, sys.byteorder)
-    ways = {
+    behaviours = {
         "hung": ([], "timeout"),
         "dripping": ([length, *[b"x"] * 4096], "timeout"),
         "random bytes": ([length + rig.chance.randbytes(4096)], "garbage"),
         "announces 4 GiB": ([(2**32).to_bytes(8, sys.byteorder)], "garbage"),
     }
-    for pieces, told in ways.values():
+    for pieces, expected in behaviours.values():
         with _bad_daemon(node, pieces):
-            reads(told, "unknown")
+            wait_for_states(expected, "unknown")
             rig.ledger.write(node)
         with rig.healing():
             node.start_host()
-            reads("running", "healthy")
-    return ", ".join(f"{way}: {told}" for way, (_, told) in ways.items()) + "; the LUN read unknown meanwhile"
+            wait_for_states("running", "healthy")
+    return ", ".join(f"{behaviour}: {expected}" for behaviour, (_, expected) in behaviours.items()) + "; the LUN was shown as unknown"
 
 
 def _show_luns(node: Node, wwids: list[str], paths: int) -> None:
@@ -104,11 +104,13 @@ def many_luns(rig: Rig) -> str:
 
     def configure(count: int, status: int) -> Answer:
         wanted = rig.ledger.acknowledged | {wwid: {"comment": "one of many"} for wwid in wwids[:count]}
-        answer = edit(n2, "PUT", "/v1/config", "".join(f"wwid: {wwid}\n\tcomment {has['comment']}\n\n" for wwid, has in wanted.items()))
-        assert answer.status // 100 == status // 100, f"{count} sections: {answer.body[:300]!r}"
-        if answer.status == 200:
+        response = edit(
+            n2, "PUT", "/v1/config", "".join(f"wwid: {wwid}\n\tcomment {options['comment']}\n\n" for wwid, options in wanted.items())
+        )
+        assert response.status // 100 == status // 100, f"{count} sections: {response.body[:300]!r}"
+        if response.status == 200:
             rig.ledger.acknowledged = wanted
-        return answer
+        return response
 
     configure(1000, 200)
     wait_for("a peer sees the maps", lambda: n3.get("/v1/nodes/n1")["cells"].get("healthy", 0) >= 1000, 3 * PATIENCE, 1)
@@ -135,4 +137,4 @@ def odd_values(rig: Rig) -> str:
     file.write_text(node.run("config", "export").stdout)
     node.run("config", "apply", str(file))
     assert sections(node) == before, "export and apply changed something"
-    return f"{statuses.total() - statuses[200]} refused, {statuses[200]} taken and in no setting; export and apply gave the same"
+    return f"{statuses.total() - statuses[200]} refused, {statuses[200]} accepted but not rendered; export and apply round-tripped"

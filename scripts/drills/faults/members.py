@@ -1,4 +1,4 @@
-"""Members that are put out, or try what they may not."""
+"""Drills with members that are removed or that exceed their permissions."""
 
 import time
 
@@ -10,7 +10,7 @@ from scripts.drills.harness import Rig
 from scripts.drills.waits import refused, tells, token, until
 
 
-@drill(9, "an evicted member is out: it writes nothing, and learns nothing new")
+@drill(9, "an evicted member can neither write nor receive new edits")
 def evicted(rig: Rig) -> str:
     n1, n2, n3 = rig.start("editor", "admin")
     rig.ledger.write(n3)
@@ -21,14 +21,12 @@ def evicted(rig: Rig) -> str:
     tells(n3, "retired")
     rig.ledger.write(n2, LUN_A)
     rig.settle()
-    answer = rig.ledger.offer(n3)
-    assert answer.status >= 400 and LUN_A not in sections(n3), "n3 still takes part"
-    return f"it is told, keeps its old state, and answers writes with {answer.json['code']}"
+    response = rig.ledger.offer(n3)
+    assert response.status >= 400 and LUN_A not in sections(n3), "n3 still takes part"
+    return f"the node is notified, keeps its old state, and rejects writes with {response.json['code']}"
 
 
-@drill(
-    10, "an evicted node stays out with its old files", how="what it writes before it knows must not spread, and is not counted", long=True
-)
+@drill(10, "an evicted node stays evicted after a restore", how="its edits while isolated must not spread, and are not counted", long=True)
 def evicted_restored(rig: Rig) -> str:
     n1, n2 = rig.start("admin", relayed=True)
     copy = back_up(n2, "before")
@@ -43,10 +41,10 @@ def evicted_restored(rig: Rig) -> str:
     assert rig.ledger.offer(n2).status >= 400 and LUN_A not in sections(n1), "n2 still takes part"
     n2.stop(seconds=PATIENCE)
     refused(n2, "join", token(n1), naming="set up before")
-    return f"alone it answered a write with {unaware.status}, which nobody took; then it was told; join refused"
+    return f"an isolated write got {unaware.status} and did not spread; the node was then notified; join refused"
 
 
-@drill(11, "what a retired member wrote before it knew is kept")
+@drill(11, "edits that a retired member wrote before learning of its retirement are kept")
 def retired_while_apart(rig: Rig) -> str:
     n1, n2, n3 = rig.start("editor", "editor", relayed=True)
     rig.cluster.partition([n1], [n2, n3])
@@ -57,7 +55,7 @@ def retired_while_apart(rig: Rig) -> str:
     rig.holders = [n1, n2]
     with rig.healing():
         rig.cluster.heal()
-    return "its edits came over through the member on its side"
+    return "its edits were relayed by the member on its side"
 
 
 @drill(12, "two sides that retired each other learn of it, and can carry their edits over", long=True)
@@ -72,15 +70,15 @@ def both_retired(rig: Rig) -> str:
         rig.cluster.heal()
         tells(n1, "split")
         tells(n2, "split")
-        assert rig.ledger.missing([n1]), "an edit came over by itself"
+        assert rig.ledger.missing([n1]), "an edit crossed the split automatically"
         file = rig.directory / "carried.cfg"
         file.write_text(n1.run("config", "export").stdout)
         file.write_text(n2.run("member", "split", str(file)).stdout)
         n1.run("config", "apply", str(file))
-    return "both tell split; member split and config apply brought everything to n1"
+    return "both report split; member split and config apply brought everything to n1"
 
 
-@drill(13, "a join that must not be is refused with its cause")
+@drill(13, "an invalid join is rejected with the reason")
 def bad_tokens(rig: Rig) -> str:
     n1, n2, n3 = rig.start(spare=2)
     short, expiry = token(n1, ttl_seconds=1), time.time() + 2
@@ -94,7 +92,7 @@ def bad_tokens(rig: Rig) -> str:
         refused(n3, "join", text, naming=cause)
     refused(n3, "join", good, "--name", "n2", naming="registered already")
     refused(n2, "join", good, naming="set up before")
-    assert len(n1.get("/v1/members")["members"]) == 2, "somebody got in"
+    assert len(n1.get("/v1/members")["members"]) == 2, "an invalid join succeeded"
     return "refused: used, expired, revoked, cut, mistyped, name taken, a member already"
 
 
@@ -103,24 +101,24 @@ def beyond_role(rig: Rig) -> str:
     n1, editor, observer = rig.start("editor", "observer")
     before = n1.get("/v1/dump")["state_hash"]
     level = n1.get("/v1/cluster/level")["level"]
-    tries = (
+    requests = (
         ("DELETE", "/v1/members/n1", None),
         ("DELETE", "/v1/members/n1?evict=true", None),
         ("POST", "/v1/members/tokens", {}),
         ("PUT", "/v1/cluster/level", {"level": level + 1}),
     )
-    answers = [node.ask(*each) for node in (editor, observer) for each in tries] + [rig.ledger.offer(observer)]
-    for answer in answers:
-        assert answer.status == 403, answer.body
+    responses = [node.ask(*request) for node in (editor, observer) for request in requests] + [rig.ledger.offer(observer)]
+    for response in responses:
+        assert response.status == 403, response.body
     assert {node.get("/v1/dump")["state_hash"] for node in rig.holders} == {before}, "something changed"
-    return f"{len(answers)} times 403: retire, evict, token, level, an observer's edit"
+    return f"{len(responses)} times 403: retire, evict, token, level, an observer's edit"
 
 
-@drill(43, "the only admin is warned when it leaves; the others are told, and can vote for a new one")
+@drill(43, "the only admin is warned when it leaves; the others report it, and can vote for a new one")
 def last_admin_leaves(rig: Rig) -> str:
     n1, n2, n3, n4 = rig.start("editor", "editor", "observer")
-    answer = n1.ask("POST", "/v1/leave", {"wait_seconds": 10})
-    assert "admin" in str(answer.json.get("warnings")), answer.body
+    response = n1.ask("POST", "/v1/leave", {"wait_seconds": 10})
+    assert "admin" in str(response.json.get("warnings")), response.body
     rig.holders = [n2, n3, n4]
     for node in rig.holders:
         tells(node, "no-admin")

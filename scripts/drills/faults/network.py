@@ -1,4 +1,4 @@
-"""Links that are cut."""
+"""Drills with network partitions."""
 
 from scripts.cluster.relay import process_of_port
 from scripts.cluster.sample import LUN_A
@@ -8,14 +8,14 @@ from scripts.drills.harness import Rig
 from scripts.drills.waits import pid, until
 
 
-@drill(5, "both sides of a partition write; one key on both is a conflict for people")
+@drill(5, "both sides of a partition write; concurrent edits of one key become a conflict")
 def partition(rig: Rig) -> str:
     n1, n2, n3 = nodes = rig.start("editor", "editor", relayed=True)
     rig.cluster.partition([n1], [n2, n3])
     for node in (n1, n2):
         rig.ledger.write(node)
-        answer = edit(node, "POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {"comment": f"side-{node.name}"}})
-        assert answer.status == 200, answer.body
+        response = edit(node, "POST", "/v1/config/wwids", {"wwid": LUN_A, "options": {"comment": f"side-{node.name}"}})
+        assert response.status == 200, response.body
     with rig.healing():
         rig.cluster.heal()
     for node in nodes:
@@ -26,23 +26,23 @@ def partition(rig: Rig) -> str:
     return "one conflict with both values on all nodes; resolve ended it"
 
 
-@drill(6, "a cut in one direction is named, and edits pass", long=True)
+@drill(6, "a one-way partition is reported, and edits still replicate", long=True)
 def one_way_cut(rig: Rig) -> str:
     n1, _, n3 = rig.start("editor", "editor", relayed=True)
     assert rig.cluster.relays is not None
     rig.cluster.relays.judge(lambda source, port: port != n3.ports[1] or process_of_port(source, [pid(n1)]) is None)
-    words = "n1 cannot connect to n3"
-    until("the cut is named", lambda: words in str(n1.get("/v1/members/reach")))
+    message = "n1 cannot connect to n3"
+    until("the partition is reported", lambda: message in str(n1.get("/v1/members/reach")))
     for node in (n1, n3):
         rig.ledger.write(node)
     rig.settle()
     with rig.healing():
         rig.cluster.heal()
-        until("the cut is named no more", lambda: words not in str(n1.get("/v1/members/reach")))
-    return f"'{words}'; edits passed both ways"
+        until("the partition is no longer reported", lambda: message not in str(n1.get("/v1/members/reach")))
+    return f"'{message}'; edits passed both ways"
 
 
-@drill(7, "a link that comes and goes heals", long=True)
+@drill(7, "the cluster recovers from a flapping link", long=True)
 def flapping(rig: Rig) -> str:
     n1, n2 = rig.start("editor", relayed=True)
     cuts = 14

@@ -1,4 +1,4 @@
-"""State directories that are emptied, old, or used twice."""
+"""Drills with state directories that are emptied, outdated or used by two agents."""
 
 import contextlib
 import http.client
@@ -12,7 +12,7 @@ from scripts.drills.harness import Rig
 from scripts.drills.waits import has_maps, refused, until
 
 
-@drill(25, "a node with an empty state directory says that it is no member")
+@drill(25, "a node with an empty state directory reports that it is not a member")
 def state_emptied(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     rig.ledger.write(n2)
@@ -23,10 +23,10 @@ def state_emptied(rig: Rig) -> str:
     rig.holders = [n1]
     refused(n2, "agent", naming="join")
     rig.ledger.write(n1)
-    return "it does not start, and names join; the peer has its edit"
+    return "the agent refuses to start and suggests join; the peer has its edit"
 
 
-@drill(26, "a plain copy, made under a writer, can be put back", long=True)
+@drill(26, "a file copy taken during writes can be restored", long=True)
 def backups(rig: Rig) -> str:
     _, n2 = rig.start("editor")
     copies = []
@@ -38,10 +38,10 @@ def backups(rig: Rig) -> str:
     for copy in rig.chance.sample(copies, len(copies)):
         put_back(n2, copy)
         rig.bring_back(n2)
-    return f"whole and writing after each of {len(copies)} copies"
+    return f"recovered from each of {len(copies)} copies"
 
 
-@drill(27, "a host follows what changed while its database was lost")
+@drill(27, "a host applies the changes made while its database was lost")
 def database_lost(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     n2.start_host()
@@ -54,10 +54,10 @@ def database_lost(rig: Rig) -> str:
     with rig.healing():
         n2.start_agent()
         has_maps(n2, "first", "second")
-    return "in sync with both maps, unaided"
+    return "in sync with both maps, without intervention"
 
 
-@drill(28, "an old state directory knows the newer files on its host")
+@drill(28, "a node with an old state directory recognises the newer files on its host")
 def old_state(rig: Rig) -> str:
     n1, n2 = rig.start("editor")
     n2.start_host()
@@ -70,10 +70,10 @@ def old_state(rig: Rig) -> str:
     with rig.healing():
         n2.start_agent()
         has_maps(n2, "first", "second")
-    return "in sync with both maps, unaided"
+    return "in sync with both maps, without intervention"
 
 
-@drill(29, "no second agent, and no start without the mesh port; without the web port only the page is off")
+@drill(29, "a second agent or a busy mesh port prevents the start; a busy web port only disables the page")
 def places_taken(rig: Rig) -> str:
     [node] = rig.start(web=True)
     refused(node, "agent", naming="another")
@@ -91,4 +91,4 @@ def places_taken(rig: Rig) -> str:
 
     with rig.healing():
         until("the page is back", page_answers)
-    return "both refused with the cause; the page came back by itself"
+    return "both refused with the cause; the page recovered automatically"

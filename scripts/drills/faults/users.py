@@ -1,4 +1,4 @@
-"""Local users who are not root."""
+"""Drills with unprivileged local users."""
 
 import contextlib
 import os
@@ -22,25 +22,25 @@ def local_users(rig: Rig) -> str:
         "both": ((readers, writers), "200"),
         "admin group alone": ((writers,), "shut out"),
     }
-    for name, (groups, promised) in users.items():
+    for name, (groups, expected) in users.items():
         with nobody_in(*groups), contextlib.closing(Client(node.socket, PATIENCE)) as client:
             try:
                 assert client.ask("GET", "/v1/status").status == 200, f"{name} cannot read"
-                seen = str(rig.ledger.offer(node).status)
+                observed = str(rig.ledger.offer(node).status)
             except PermissionError:
-                seen = "shut out"
-            assert seen == promised, f"{name}: {seen}"
+                observed = "shut out"
+            assert observed == expected, f"{name}: {observed}"
             assert not any(os.access(path, os.R_OK, effective_ids=True) for path in secrets), f"{name} reads keys or state"
-    return "writes of " + ", ".join(f"{name}: {seen}" for name, (_, seen) in users.items()) + f"; {len(secrets)} files closed"
+    return "writes of " + ", ".join(f"{name}: {observed}" for name, (_, observed) in users.items()) + f"; {len(secrets)} files closed"
 
 
-@drill(18, "a reader who holds all connections that it gets does not keep root out", need=Need.ROOT)
+@drill(18, "a reader who exhausts its connection quota does not lock out root", need=Need.ROOT)
 def greedy_reader(rig: Rig) -> str:
     node, readers, _ = node_with_groups(rig)
-    with contextlib.ExitStack() as held:
-        clients = [held.enter_context(contextlib.closing(Client(node.socket, PATIENCE))) for _ in range(120)]
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(Client(node.socket, PATIENCE))) for _ in range(120)]
         with nobody_in(readers):
             statuses = Counter(client.ask("GET", "/v1/whoami").status for client in clients)
         assert statuses.keys() == {200, 503}, statuses
         rig.ledger.write(node)
-    return f"it got {statuses[200]} of {len(clients)}; root wrote meanwhile"
+    return f"the reader got {statuses[200]} of {len(clients)} connections; root could still write"

@@ -1,4 +1,4 @@
-"""The released version beside this one."""
+"""A rolling upgrade drill from the released version to this one."""
 
 import re
 import subprocess
@@ -13,23 +13,23 @@ from scripts.drills.machine import CHECKOUT, RELEASED, Need, Unavailable
 from scripts.drills.waits import refused, until
 
 DROPPED = "sse-starlette==3.0.2"
-"""The library that only the released version needs."""
+"""The dependency that only the released version requires."""
 
 
 def _released(directory: Path) -> tuple[str, ...]:
-    """Unpacks the released code; what runs the program with it."""
+    """Unpack the released code, and return the command prefix that runs Pathmesh with it."""
     directory.mkdir()
     archive = subprocess.check_output(["git", "-C", CHECKOUT, "archive", RELEASED, "agent", "apply", "gossip", "store"])
     subprocess.run(["tar", "-x", "-C", directory], input=archive, check=True)
     install = [sys.executable, "-m", "pip", "install", "--disable-pip-version-check", "--no-deps", "--target", str(directory), DROPPED]
-    done = subprocess.run(install, capture_output=True, text=True, check=False)
-    if done.returncode:
-        raise Unavailable(f"needs {DROPPED} from a package index: {done.stderr[-200:]}")
+    result = subprocess.run(install, capture_output=True, text=True, check=False)
+    if result.returncode:
+        raise Unavailable(f"needs {DROPPED} from a package index: {result.stderr[-200:]}")
     return ("env", f"PYTHONPATH={directory}")
 
 
 def _old_settings(node: Node) -> None:
-    """Leaves out the table that the released version does not know."""
+    """Remove the settings table that the released version does not support."""
     file = node.directory / "pathmesh.toml"
     file.write_text(re.sub(r"\[proxmox\]\n.*\n", "", file.read_text()))
 
@@ -47,8 +47,8 @@ def upgrade(rig: Rig) -> str:
     for node in nodes:
         _old_settings(node)
     rig.found("admin", "editor", prefix=old)
-    began = n1.get("/v1/cluster/level")["level"]
-    assert began < 3, "this is not the released version"
+    initial_level = n1.get("/v1/cluster/level")["level"]
+    assert initial_level < 3, "this is not the released version"
 
     def restart(node: Node, prefix: tuple[str, ...] = ()) -> None:
         node.stop(seconds=PATIENCE)
@@ -57,8 +57,8 @@ def upgrade(rig: Rig) -> str:
             _old_settings(node)
         with rig.healing():
             node.start_agent(prefix=prefix)
-            for each in nodes:
-                rig.writes_again(each)
+            for writer in nodes:
+                rig.writes_again(writer)
 
     restart(n1)
     restart(n2)
@@ -70,4 +70,4 @@ def upgrade(rig: Rig) -> str:
     n1.run("cluster", "level", "--raise", "3")
     until("all are at level 3", lambda: all(node.get("/v1/cluster/level")["level"] == 3 for node in nodes))
     restart(n3)
-    return f"all wrote at each step, also with one taken back; level {began} to 3 only once none was old"
+    return f"all wrote at each step, also after one downgrade; level {initial_level} to 3 only after all were upgraded"

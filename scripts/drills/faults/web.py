@@ -1,4 +1,4 @@
-"""Visitors of the web port."""
+"""A drill with unauthorised clients on the web port."""
 
 import contextlib
 import http.client
@@ -17,12 +17,12 @@ from store.limits import limit
 
 
 def _visit(node: Node, path: str, body: Any = None, **headers: str) -> Answer:
-    """A GET, or with a body a POST, as the page sends it."""
+    """Send a request as the web page would: a POST if there is a body, and otherwise a GET."""
     sent = {"origin": f"http://127.0.0.1:{node.web_port}", "content-type": "application/json", **headers}
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.web_port, timeout=PATIENCE)) as page:
         page.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body), sent)
-        answer = page.getresponse()
-        return Answer(answer.status, {name.lower(): value for name, value in answer.getheaders()}, answer.read())
+        response = page.getresponse()
+        return Answer(response.status, {name.lower(): value for name, value in response.getheaders()}, response.read())
 
 
 def _link(node: Node) -> dict[str, str]:
@@ -34,13 +34,13 @@ def _log_in(node: Node, link: dict[str, str]) -> str:
     return _visit(node, "/login", link).headers["set-cookie"].partition(";")[0]
 
 
-@drill(17, "the web port refuses or bounds everybody without the right login", need=Need.ROOT, long=True)
+@drill(17, "the web port rejects or limits clients without a valid login", need=Need.ROOT, long=True)
 def web_strangers(rig: Rig) -> str:
     node, readers, _ = node_with_groups(rig)
     for _ in range(35):
         cookie = _log_in(node, _link(node))
-    kept = len(node.get("/v1/web/sessions")["sessions"])
-    assert kept <= limit("web_sessions"), f"{kept} logins are kept"
+    session_count = len(node.get("/v1/web/sessions")["sessions"])
+    assert session_count <= limit("web_sessions"), f"{session_count} logins are kept"
     with nobody_in(readers):
         link = _link(node)
     statuses = {
@@ -51,12 +51,12 @@ def web_strangers(rig: Rig) -> str:
         "wrong Origin": _visit(node, "/v1/members/tokens", {}, cookie=cookie, origin="http://other.invalid").status,
     }
     assert all(400 <= status < 500 for status in statuses.values()), statuses
-    with rig.healing(), contextlib.ExitStack() as held:
-        silent = [held.enter_context(socket.create_connection(("127.0.0.1", node.web_port), PATIENCE)) for _ in range(30)]
+    with rig.healing(), contextlib.ExitStack() as stack:
+        silent = [stack.enter_context(socket.create_connection(("127.0.0.1", node.web_port), PATIENCE)) for _ in range(30)]
         silent[-1].sendall(b"GET / HT")
-        assert _visit(node, "/v1/members/tokens", {}, cookie=cookie).status == 200, "strangers keep a user out"
+        assert _visit(node, "/v1/members/tokens", {}, cookie=cookie).status == 200, "anonymous clients lock out a user"
         for connection in silent:
-            with contextlib.suppress(ConnectionError), connection.makefile("rb") as answer:
-                answer.read()
-    told = ", ".join(f"{name}: {status}" for name, status in statuses.items())
-    return f"{told}; {kept} of 35 logins kept; a user got past {len(silent)} silent or slow ones, which were closed"
+            with contextlib.suppress(ConnectionError), connection.makefile("rb") as stream:
+                stream.read()
+    summary = ", ".join(f"{name}: {status}" for name, status in statuses.items())
+    return f"{summary}; {session_count} of 35 logins kept; a user got past {len(silent)} silent or slow ones, which were closed"
