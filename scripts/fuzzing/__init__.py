@@ -1,1 +1,1 @@
-"""Made-up bytes for the parsers that read what others wrote."""
+"""Fuzz targets and a fuzzing driver for the parsers that read untrusted input."""

@@ -1,4 +1,4 @@
-"""`python -m scripts.fuzzing`, as `scripts/fuzz` runs it."""
+"""The entry point of `python -m scripts.fuzzing`, which `scripts/fuzz` runs."""
 
 from scripts.fuzzing.cli import main
 

@@ -1,4 +1,4 @@
-"""The command line: each target in a process of its own, two at a time, and one line for each."""
+"""The fuzzer's command line. It runs each target in its own process, two at a time, and prints one result per target."""
 
 import os
 import re
@@ -17,16 +17,16 @@ from scripts.fuzzing.targets import TARGETS
 
 AT_A_TIME = 2
 HANG_SECONDS = 60
-"""On the wall, for one input. The slowest need less than a second, and a busy machine must not look like a fault."""
+"""The wall-clock limit for one input. The slowest inputs take less than a second, but a busy machine must not look like a hang."""
 START_SECONDS = 300
-"""For a process to start and to end."""
+"""The time allowed for a fuzzing process to start and to exit."""
 MEMORY_MIB = 1024
 FOUND = Path("build/fuzz")
 _LINES_SHOWN = 40
 
 
 class Outcome(NamedTuple):
-    """Whether a target held, and the words for it."""
+    """Whether a target passed, and the text to print."""
 
     held: bool
     words: str
@@ -49,40 +49,40 @@ def main(names: tuple[str, ...], seconds: int, runs: int | None, seed: int, repl
     if find_spec("atheris") is None:
         raise click.ClickException("atheris is not installed: it is locked for x86_64 only")
     options = [f"-seed={seed}", f"-max_total_time={seconds}", f"-runs={runs or -1}"]
-    held = True
+    passed = True
     with ThreadPoolExecutor(AT_A_TIME) as pool:
         for outcome in pool.map(lambda name: fuzz(name, options, seconds), names):
             click.echo(outcome.words)
-            held &= outcome.held
-    sys.exit(0 if held else 1)
+            passed &= outcome.held
+    sys.exit(0 if passed else 1)
 
 
 def fuzz(name: str, options: list[str], seconds: int) -> Outcome:
-    """Run one target from its samples; `options` are libFuzzer's."""
+    """Fuzz one target, starting from its samples. `options` are passed to libFuzzer."""
     FOUND.mkdir(parents=True, exist_ok=True)
-    bounds = [f"-max_len={INPUT_BYTES}", f"-timeout={HANG_SECONDS}", f"-rss_limit_mb={MEMORY_MIB}"]
+    limits = [f"-max_len={INPUT_BYTES}", f"-timeout={HANG_SECONDS}", f"-rss_limit_mb={MEMORY_MIB}"]
     with TemporaryDirectory() as corpus:
         files = [Path(corpus, str(number)) for number in range(len(TARGETS[name].samples))]
         for file, sample in zip(files, TARGETS[name].samples, strict=True):
             file.write_bytes(sample)
-        # By name and not as a directory, whose order is the file system's.
+        # List the files instead of passing the directory, whose order depends on the file system.
         inputs = [f"-seed_inputs={','.join(map(str, files))}", "-len_control=0", f"-artifact_prefix={FOUND}/{name}-"]
         try:
-            done = subprocess.run(
-                [sys.executable, "-m", "scripts.fuzzing.guided", name, *options, *bounds, *inputs],
+            result = subprocess.run(
+                [sys.executable, "-m", "scripts.fuzzing.guided", name, *options, *limits, *inputs],
                 env={**os.environ, "PYTHONHASHSEED": "0"},
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 timeout=seconds + HANG_SECONDS + START_SECONDS,
                 check=False,
             )
-        except subprocess.TimeoutExpired as late:
-            return Outcome(False, f"{name}: FAILED: it did not end within {late.timeout:.0f} s")
-    return outcome_of(name, done.returncode, done.stdout.decode(errors="replace"))
+        except subprocess.TimeoutExpired as timeout:
+            return Outcome(False, f"{name}: FAILED: it did not end within {timeout.timeout:.0f} s")
+    return outcome_of(name, result.returncode, result.stdout.decode(errors="replace"))
 
 
 def outcome_of(name: str, status: int, log: str) -> Outcome:
-    """What libFuzzer's exit status and output say. A run that never came to its end did not hold."""
+    """Interpret libFuzzer's exit status and output. A run that did not finish counts as a failure."""
     end = re.search(r"^#(\d+)\s+DONE\s+cov: (\d+)", log, re.MULTILINE)
     if status == 0 and end:
         return Outcome(True, f"{name}: holds: {int(end[1]):,} inputs, {int(end[2]):,} branches")

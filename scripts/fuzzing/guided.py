@@ -1,4 +1,4 @@
-"""The process in which atheris runs one target: its name, then the options of libFuzzer."""
+"""The process in which atheris runs coverage-guided fuzzing of one target. Its arguments are the target name and libFuzzer options."""
 
 import logging
 import resource
@@ -10,11 +10,11 @@ import atheris
 from scripts.fuzzing.mutators import COUNTS, WORDS, Change, changed
 
 ADDRESS_SPACE_BYTES = 2 << 30
-"""libFuzzer looks at the memory once a second, which is too late for one large allocation."""
+"""The address space limit. libFuzzer checks memory only once a second, which is too late for a single large allocation."""
 
 
 def mutate(data: bytes, most: int, seed: int) -> bytes:
-    """Mostly libFuzzer's own changes; it would take long to find deep nesting and endless numbers by those."""
+    """Mutate an input, usually with libFuzzer's own mutators. The rest add deep nesting and huge numbers, which those find too slowly."""
     if seed % 4:
         return bytes(atheris.Mutate(data, min(most, len(data) + 256)))
     random = Random(seed)

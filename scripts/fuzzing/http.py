@@ -1,4 +1,4 @@
-"""The target for HTTP: the protocol of the page's port and its checks of a head, on a connection that is only memory."""
+"""The HTTP fuzz target: the web port's protocol and its header checks, on an in-memory connection."""
 
 import asyncio
 from typing import Any
@@ -21,7 +21,7 @@ REQUESTS = (
 
 
 class _Connection(asyncio.Transport):
-    """Keeps what the server writes."""
+    """An in-memory transport that records what the server writes."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -40,13 +40,13 @@ class _Connection(asyncio.Transport):
         return self.closed
 
     def pause_reading(self) -> None:
-        """Nothing comes by itself here."""
+        """Do nothing, because data only arrives when the target feeds it."""
 
     resume_reading = pause_reading
 
 
 def request(data: bytes) -> bool:
-    """Whatever comes, at once or in pieces, nothing fails and nothing stays behind."""
+    """Check that no input, whole or in pieces, raises an exception or leaves a connection behind."""
     asyncio.run(_served([data[: len(data) // 2], data[len(data) // 2 : -1], data[-1:]]))
     return b"HTTP/1.1 204" in asyncio.run(_served([data]))
 
@@ -54,20 +54,20 @@ def request(data: bytes) -> bool:
 def _judged(asked: Request) -> int:
     with MayRefuse():
         check_origin(asked.method, asked.headers)
-        asked.state.meet(cookie_of(asked.headers.get("cookie", ""), "session"))
+        asked.state.assign_session(cookie_of(asked.headers.get("cookie", ""), "session"))
         asked.query_params.multi_items()
         return 204
     return 403
 
 
 async def _served(pieces: list[bytes]) -> bytes:
-    faults: list[Exception] = []
+    errors: list[Exception] = []
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         try:
             await Response(status_code=_judged(Request(scope)))(scope, receive, send)
-        except Exception as fault:  # the server would only log it
-            faults.append(fault)
+        except Exception as error:  # the server would only log it
+            errors.append(error)
 
     server, connection = make_server(app, protocol=PageProtocol), _Connection()
     protocol = PageProtocol(server.config, server.server_state, {})
@@ -78,7 +78,7 @@ async def _served(pieces: list[bytes]) -> bytes:
         while server.server_state.tasks:
             await asyncio.wait(server.server_state.tasks)
     protocol.connection_lost(None)
-    if faults:
-        raise faults[0]
+    if errors:
+        raise errors[0]
     assert not server.server_state.connections
     return connection.written

@@ -1,4 +1,4 @@
-"""Targets for what comes from other nodes: messages, the two halves of a join, tokens."""
+"""Fuzz targets for input from other nodes: gossip messages, join requests and replies, and join tokens."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -26,7 +26,7 @@ TOKENS = (_TOKEN.text().encode(), msgspec.msgpack.encode(_TOKEN))
 
 
 class MayRefuse:
-    """Within it a refusal is fine, if it is one line that does nothing to a terminal."""
+    """A context manager that suppresses a `PathmeshError`, provided that its text is one line without control characters."""
 
     def __enter__(self) -> None:
         pass
@@ -39,7 +39,7 @@ class MayRefuse:
 
 
 def codec(data: bytes) -> bool:
-    """Two frames are refused, or are a message that can be sent on. They are tried with the right length in the header, too."""
+    """Check that a header and body are either rejected or can be re-encoded. Also try them with a corrected length field."""
     header, body = data[:HEADER_BYTES], data[HEADER_BYTES:]
     with suppress(BadMessage, UnknownClass):
         decode(header, body)
@@ -53,14 +53,14 @@ def codec(data: bytes) -> bool:
             decode_edit(raw)
     try:
         frames = encode(message)
-    except BadMessage:  # with the fields that were left out it is beyond its size
+    except BadMessage:  # with its omitted fields filled in, the message exceeds the size limit
         return True
     assert encode(decode(*frames)) == frames
     return True
 
 
 def join(data: bytes) -> bool:
-    """A request and a reply are refused, or mean the same when they are written again."""
+    """Check that a join request or reply is either rejected or survives a round trip."""
     with MayRefuse():
         request = decode_request(data)
         assert decode_request(msgspec.msgpack.encode(request)) == request
@@ -73,10 +73,10 @@ def join(data: bytes) -> bool:
 
 
 def token(data: bytes) -> bool:
-    """The same of a token: the bytes as its text, and as its payload behind a checksum that is right."""
+    """Check that a token is either rejected or survives a round trip. Try the bytes as its text, and as a payload with a valid checksum."""
     for text in (data.decode(errors="surrogateescape"), wrap(data)):
         with MayRefuse():
-            read = JoinToken.parse(text)
-            assert JoinToken.parse(read.text()) == read
+            parsed = JoinToken.parse(text)
+            assert JoinToken.parse(parsed.text()) == parsed
             return True
     return False

@@ -1,4 +1,4 @@
-"""All targets, for the suite and for `scripts/fuzz` alike."""
+"""The table of all fuzz targets, shared by the test suite and `scripts/fuzz`."""
 
 from collections.abc import Callable
 from typing import NamedTuple
@@ -7,7 +7,10 @@ from scripts.fuzzing import http, peers, texts
 
 
 class Target(NamedTuple):
-    """`check` raises if a parser breaks its promise with these bytes, and else says whether they were taken. `samples` all are."""
+    """A fuzz target. `check` raises if the parser violates its contract, and otherwise returns whether the input was accepted.
+
+    All `samples` are accepted inputs.
+    """
 
     check: Callable[[bytes], bool]
     samples: tuple[bytes, ...]

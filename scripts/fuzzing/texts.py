@@ -1,4 +1,4 @@
-"""Targets for texts: SectionConfig, multipath.conf, and what multipathd answers."""
+"""Fuzz targets for text formats: SectionConfig, multipath.conf and multipathd's replies."""
 
 import asyncio
 from pathlib import Path
@@ -36,7 +36,7 @@ ANSWERS = (
 
 
 def sections(data: bytes) -> bool:
-    """What is read without an issue can be written, and both spellings of that are read as the same."""
+    """Check that input which parses without issues can be written, and that both output styles parse back to the same document."""
     read_storage_cfg(data)
     try:
         text = read_text(data, section_config.own_words)
@@ -49,25 +49,25 @@ def sections(data: bytes) -> bool:
             document = section_config.to_document(parsed)
             written = section_config.write(document)
             for spelling in (written, section_config.for_people(written)):
-                again = section_config.parse(read_text(spelling.encode(), section_config.own_words))
-                assert section_config.write(section_config.to_document(again)) == written
+                reparsed = section_config.parse(read_text(spelling.encode(), section_config.own_words))
+                assert section_config.write(section_config.to_document(reparsed)) == written
     return not strict.issues
 
 
 def multipath_conf(data: bytes) -> bool:
-    """A host's file is read whatever it holds; a text of overrides is judged, in words that can be sent."""
-    root, faults = reader.parse(data.decode(errors="replace"))
+    """Check that any multipath.conf can be read, and that the problems found in an overrides text can be encoded as JSON."""
+    root, errors = reader.parse(data.decode(errors="replace"))
     root.luns()
     try:
         text = read_text(data, lexer.own_words)
     except InvalidText:
         return False
     msgspec.json.encode([(problem.message, problem.hint) for problem in overrides.check(text)])
-    return not faults
+    return not errors
 
 
 class _Daemon(NamedTuple):
-    """Has one answer to every question."""
+    """A fake multipathd that gives the same reply to every command."""
 
     text: str
 
@@ -76,11 +76,11 @@ class _Daemon(NamedTuple):
 
 
 def answer(data: bytes) -> bool:
-    """Any answer is read, as that to any question; and what is read of it fits into a message to other nodes."""
+    """Check that any bytes can be parsed as the reply to any command, and that the result can be encoded in a message to peers."""
     text = data.decode(errors="replace")
-    maps, sizes, seen = topology.parse(data), topology.parse_sizes(text), topology.parse_paths(text)
+    maps, sizes, luns = topology.parse(data), topology.parse_sizes(text), topology.parse_paths(text)
     facts = asyncio.run(read_facts(_Daemon(text)))
-    ranges = [topology.size_range(size) for lun in seen.values() for size in lun.sizes]
-    assert len({found.uuid for found in maps.maps}) == len(maps.maps)
-    msgspec.msgpack.encode((maps, sizes, seen, ranges, facts))
-    return bool(maps.maps or sizes or seen or facts.version)
+    ranges = [topology.size_range(size) for lun in luns.values() for size in lun.sizes]
+    assert len({entry.uuid for entry in maps.maps}) == len(maps.maps)
+    msgspec.msgpack.encode((maps, sizes, luns, ranges, facts))
+    return bool(maps.maps or sizes or luns or facts.version)
