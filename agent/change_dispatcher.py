@@ -1,8 +1,8 @@
-"""Who is told of the engine's news, and when.
+"""Dispatch of the engine's change notifications, with debouncing for listeners that are not urgent.
 
-The picture is told at once. What follows from a changed LUN (its event, the next apply, alerts) is not needed to spread the edit, and
-would take as much processor time as folding it: that waits a moment, and many edits cost it once. So does health that comes hard upon
-other health. A request, and any other news, has what waits told first.
+The cluster view is notified immediately. The follow-up work for a changed LUN (its event, the next apply, alerts) is not needed to
+replicate the edit, and costs as much CPU time as applying the edit. That work is therefore delayed briefly and batched. Health
+updates that arrive in quick succession are batched too. An API request or any other kind of change flushes the pending batch first.
 """
 
 import asyncio
@@ -14,18 +14,21 @@ from store.document import WWID_PREFIX
 
 GATHER_SECONDS = 0.02
 HEALTH_REST_SECONDS = 0.3
-"""Less than lies between two pushes of one node: followers miss none. This node's `own` health never waits."""
+"""Minimum gap between batches of peer health. It is shorter than one node's push interval, so that listeners miss no update.
+
+The local node's health is never delayed.
+"""
 
 Listener = Callable[[Publish], None]
 
 
 class News:
-    """Tells `first` at once and `followers` in the same order, some of it a little later."""
+    """Dispatcher that notifies `immediate` synchronously, and `deferred` in the same order but possibly later and in batches."""
 
-    def __init__(self, first: Listener, followers: Listener, in_conflict: Callable[[str], bool], own: str) -> None:
+    def __init__(self, immediate: Listener, deferred: Listener, in_conflict: Callable[[str], bool], own: str) -> None:
         self._own = own
-        self._first = first
-        self._followers = followers
+        self._first = immediate
+        self._followers = deferred
         self._in_conflict = in_conflict
         self._loop = asyncio.get_running_loop()
         self._keys: set[str] = set()
@@ -37,7 +40,7 @@ class News:
         self._rests_until = 0.0
 
     def publish(self, change: Publish) -> None:
-        """Take the engine's news."""
+        """Dispatch a change from the engine."""
         self._first(change)
         now = self._loop.time()
         due = self._when(change, now)
@@ -53,15 +56,15 @@ class News:
                 self._timer.cancel()
             self._due, self._timer = due, self._loop.call_later(due - now, self.tell)
 
-    def afterwards(self, deed: Callable[[], None]) -> None:
-        """Do this when the edits that wait are told; now, if there are none."""
+    def afterwards(self, callback: Callable[[], None]) -> None:
+        """Run the callback when the pending edits are flushed, or immediately if none are pending."""
         if self._keys:
-            self._deeds.append(deed)
+            self._deeds.append(callback)
         else:
-            deed()
+            callback()
 
     def tell(self) -> None:
-        """Tell what waits."""
+        """Deliver the pending batch, if there is one."""
         if self._timer is not None:
             self._timer.cancel()
             change = Publish(frozenset(self._keys), frozenset(self._health), settled=self._settled)
@@ -76,7 +79,11 @@ class News:
         self._followers(change)
 
     def _when(self, change: Publish, now: float) -> float:
-        """A conflict does not wait, for it may be over by then; nor do other keys, of which followers judge who wrote them."""
+        """Return the loop time at which the change must be delivered.
+
+        Conflicts are never delayed, because they could be resolved by then. Neither are keys other than LUNs, because listeners
+        check who wrote them.
+        """
         for key in change.keys:
             if not key.startswith(WWID_PREFIX) or self._in_conflict(key):
                 return now

@@ -1,4 +1,4 @@
-"""Lines on standard error as systemd's journal takes them."""
+"""Formatting of standard error output for the systemd journal."""
 
 import os
 import sys
@@ -7,7 +7,10 @@ _PRIORITIES = {"critical": 2, "error": 3, "exception": 3, "warning": 4, "info": 
 
 
 def is_journal() -> bool:
-    """Whether standard error leads to the journal. The variable alone does not tell: children inherit it (systemd.exec(5))."""
+    """Return whether standard error is connected to the journal.
+
+    The presence of JOURNAL_STREAM is not enough, because child processes inherit the variable (systemd.exec(5)).
+    """
     try:
         stream = os.fstat(sys.stderr.fileno())
     except (OSError, ValueError):
@@ -16,6 +19,6 @@ def is_journal() -> bool:
 
 
 def with_priority(level: str, text: str) -> str:
-    """`text` with the priority of a log level before each line, for each becomes an entry of its own (sd-daemon(3))."""
+    """Prefix every line with the syslog priority of `level`, because each line becomes a separate entry (sd-daemon(3))."""
     prefix = f"<{_PRIORITIES.get(level, _PRIORITIES['info'])}>"
     return prefix + text.replace("\n", "\n" + prefix)

@@ -1,4 +1,7 @@
-"""The sockets on which clients are waited for. They outlast a start with new keys: who connects meanwhile waits in their backlog."""
+"""The listening sockets of the API, the web page and the metrics endpoint.
+
+They stay open while the agent restarts with new keys, so that clients wait in the backlog instead of being refused.
+"""
 
 import contextlib
 import socket
@@ -9,7 +12,7 @@ from agent.web.serving import bind_port
 
 
 class Listeners:
-    """Binds each socket when it is first asked for, and gives out duplicates: a server closes what it was given."""
+    """Listening sockets that are bound on first use. Callers get duplicates, because a server closes the socket it is given."""
 
     def __init__(self, settings: ApiSettings) -> None:
         self._settings = settings
@@ -17,26 +20,29 @@ class Listeners:
         self._ports: dict[str, socket.socket] = {}
 
     def local(self) -> socket.socket:
-        """The local socket. Raises what `bind_socket` does."""
+        """Return the API's Unix socket. Raises the same errors as `bind_socket`."""
         if self._local is None:
             self._local = bind_socket(self._settings)
         return self._local.dup()
 
     def page(self, listen: str) -> socket.socket:
-        """The page's port; `listen` is the same each time. Raises what `bind_port` does."""
+        """Return the web page's socket. `listen` must be the same on every call. Raises the same errors as `bind_port`."""
         return self._port("page", listen)
 
     def metrics(self, listen: str) -> socket.socket:
-        """The same of the metrics' port."""
+        """Return the metrics socket, under the same contract as `page`."""
         return self._port("metrics", listen)
 
-    def _port(self, use: str, listen: str) -> socket.socket:
-        if use not in self._ports:
-            self._ports[use] = bind_port(listen)
-        return self._ports[use].dup()
+    def _port(self, purpose: str, listen: str) -> socket.socket:
+        if purpose not in self._ports:
+            self._ports[purpose] = bind_port(listen)
+        return self._ports[purpose].dup()
 
     def close(self) -> None:
-        """Wait for nobody any more. The socket's file is removed if it was made here, and only once: later it may be another agent's."""
+        """Close all sockets.
+
+        The socket file is removed only if it was created here, and only once. Later it may belong to another agent.
+        """
         while self._ports:
             self._ports.popitem()[1].close()
         if self._local is not None:

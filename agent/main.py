@@ -1,9 +1,13 @@
-"""The agent's process: opens everything, runs it in one task group, closes it in order.
+"""The entry point of the daemon, which wires all components together and runs them in one task group.
 
-Order of a start: what is on the disk (see `agent.statedir.recovery`: the database is locked, the boot epoch durable before
-anything is sent),
-the local socket and the peer sockets (so that an occupied one stops the start before the cluster hears of it), then the loops. SIGTERM and
-SIGINT end the loops, then the commit in flight, then the guard file gets its exact numbers, then the sockets and the database are closed.
+Startup order:
+
+1. The state directory (see `agent.statedir.recovery`). The database is locked and the boot epoch is durable before anything is sent.
+2. The local socket and the peer sockets, so that an occupied address aborts the start before the cluster notices the node.
+3. The loops.
+
+On SIGTERM or SIGINT the loops stop first, and the commit in flight finishes. The exact counters are then written to the watermark
+file. The sockets and the database are closed last.
 """
 
 import asyncio
@@ -69,17 +73,19 @@ from store.limits import limit
 from store.replica.auth.members import MEMBER_PREFIX
 
 UNANSWERED_QUESTIONS = 12
-"""A poll asks a handful of questions, each twice: so many time-outs may pass before it is late."""
+"""How many query timeouts may pass before a poll counts as late. A poll sends a handful of queries and tries each twice."""
 COLLECTOR = (4_000, 0, 300)
-"""Its thresholds. The loop stands still while it looks, up to a microsecond for each object: so it looks at few young ones at a time,
-at what that leaves with the next of them, and at all only after some millions were made.
+"""Garbage collector thresholds, chosen to keep pauses short.
+
+A collection blocks the event loop for up to a microsecond per object. The young generation is therefore kept small, and its
+survivors are collected with the next run. A full collection happens only after some millions of allocations.
 """
 
 log = structlog.get_logger("agent")
 
 
 def run(settings: Settings) -> int:
-    """Run the agent until SIGTERM or SIGINT; returns the exit status. PathmeshError for what keeps it from starting."""
+    """Run the agent until SIGTERM or SIGINT and return the exit status. Raises PathmeshError if it cannot start."""
     configure(settings.log)
     forbid_core_dumps()
     gc.set_threshold(*COLLECTOR)
@@ -90,8 +96,8 @@ def run(settings: Settings) -> int:
 async def _main(settings: Settings) -> None:
     stopping = asyncio.Event()
     loop = asyncio.get_running_loop()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        loop.add_signal_handler(number, stopping.set)
+    for signum in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(signum, stopping.set)
     with contextlib.closing(Listeners(settings.api)) as listeners:
         while not stopping.is_set():
             await _serve(settings, listeners, stopping)
@@ -99,15 +105,15 @@ async def _main(settings: Settings) -> None:
 
 
 async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Event) -> None:
-    """Until the agent is to stop, or to go on with new keys."""
-    async with opened(settings, listeners) as (node, server, local_socket, page, keeper):
-        ports = [each for each in (page, _metrics(node, listeners)) if each is not None]
+    """Run the agent until it must stop, or restart with new keys."""
+    async with opened(settings, listeners) as (node, server, local_socket, page, health_writeback):
+        ports = [service for service in (page, _metrics(node, listeners)) if service is not None]
         try:
             async with asyncio.TaskGroup() as group:
                 tasks = [
                     group.create_task(node.runner.run(), name="gossip"),
                     group.create_task(node.host.run(), name="host"),
-                    group.create_task(keeper.run(), name="health-keeper"),
+                    group.create_task(health_writeback.run(), name="health-keeper"),
                     group.create_task(node.departure.run(), name="departure"),
                     group.create_task(node.sources.run(), name="events"),
                     group.create_task(node.keys.run(), name="keys"),
@@ -121,8 +127,8 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                 gc.freeze()
                 notify("READY=1")
                 log.info("started", node=node.birth.name, cluster=node.birth.cluster_name, epoch=node.runner.engine.identity.epoch)
-                ends = [group.create_task(event.wait()) for event in (stopping, node.keys.renewed)]
-                await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+                stop_waiters = [group.create_task(event.wait()) for event in (stopping, node.keys.renewed)]
+                await asyncio.wait(stop_waiters, return_when=asyncio.FIRST_COMPLETED)
                 if stopping.is_set():
                     notify("STOPPING=1")
                     listeners.close()
@@ -131,13 +137,13 @@ async def _serve(settings: Settings, listeners: Listeners, stopping: asyncio.Eve
                 server.finish()
                 for port in ports:
                     port.finish()
-                for task in (*tasks, *ends):
+                for task in (*tasks, *stop_waiters):
                     task.cancel()
                 await asyncio.wait(serving, timeout=3)
                 for task in serving:
                     task.cancel()
-        except* PathmeshError as faults:
-            raise _first(faults) from None
+        except* PathmeshError as errors:
+            raise _first(errors) from None
 
 
 def _metrics(node: Node, listeners: Listeners) -> PortService | None:
@@ -149,7 +155,7 @@ def _metrics(node: Node, listeners: Listeners) -> PortService | None:
 
 
 class RunningAgent(NamedTuple):
-    """What runs in the agent's process. `page` is None where no web page is served."""
+    """The components of a running agent. `page` is None if no web page is served."""
 
     node: Node
     server: LocalServer
@@ -160,36 +166,38 @@ class RunningAgent(NamedTuple):
 
 @contextlib.asynccontextmanager
 async def opened(settings: Settings, listeners: Listeners | None = None) -> AsyncIterator[RunningAgent]:
-    """Everything open, in order; closed in the opposite order. `listeners` that are given stay open."""
+    """Open all components in order, and close them in reverse order on exit. `listeners` that are passed in stay open."""
     async with contextlib.AsyncExitStack() as stack:
         state = await open_state(settings)
-        birth, keys, database, guard = state.birth, state.keys, state.database, state.keeper
+        node_identity, keys, database, watermark = state.birth, state.keys, state.database, state.keeper
         stack.push_async_callback(database.close)
         await database.make_room()
         events = EventLog(database)
         await events.open()
         stack.push_async_callback(events.close)
-        last_words = stack.enter_context(contextlib.ExitStack())  # an event after `agent-stopped` would read as a crash
-        check_file_limit(len(guard.guard.members))
+        stop_event_stack = stack.enter_context(contextlib.ExitStack())  # an event after `agent-stopped` would look like a crash
+        check_file_limit(len(watermark.guard.members))
 
-        chance, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _streams(state.streams)
+        rng, now_ms, streams = random.Random(secrets.randbits(64)), boottime_ms(), _streams(state.streams)
         options = Options(
             settings.gossip.pull_interval_ms,
             2 * settings.multipath.poll_interval_ms + UNANSWERED_QUESTIONS * settings.multipath.query_timeout_ms,
         )
-        recording = Recording(limit("recording_bytes"), lambda at_ms: None if runner.rebasing else image_of(engine, chance, at_ms, options))
+        recording = Recording(limit("recording_bytes"), lambda at_ms: None if runner.rebasing else image_of(engine, rng, at_ms, options))
         sign, nonce = recording.signing(keys.sign), secrets.token_bytes(16)
-        identity = Identity(birth.name, birth.actor, state.epoch, nonce, sign, verify, birth.bootstrap, state.restored)
-        recording.begin(take_image(identity, state.replica, streams, chance, now_ms, options))
-        engine = Engine(
-            identity, state.replica, streams, chance, now_ms, pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms
+        identity = Identity(
+            node_identity.name, node_identity.actor, state.epoch, nonce, sign, verify, node_identity.bootstrap, state.restored
         )
-        # Pushed first, so done last of what follows: once nothing is written any more.
-        stack.push_async_callback(lambda: guard.close(engine.replica.fold.clock.get(birth.actor, 0)))
+        recording.begin(take_image(identity, state.replica, streams, rng, now_ms, options))
+        engine = Engine(
+            identity, state.replica, streams, rng, now_ms, pull_ms=options.pull_ms, snapshot_within_ms=options.snapshot_within_ms
+        )
+        # Registered early, so that it runs after the cleanups below, when nothing is written any more.
+        stack.push_async_callback(lambda: watermark.close(engine.replica.fold.clock.get(node_identity.actor, 0)))
         alarms, skew = Alarms(), ClockSkew(engine)
-        picture = Picture(engine, skew.known)
-        await stack.enter_async_context(picture.terms.kept(DatabaseRecords(database)))
-        await stack.enter_async_context(picture.times.kept(DatabaseRecords(database)))
+        view = Picture(engine, skew.known)
+        await stack.enter_async_context(view.terms.kept(DatabaseRecords(database)))
+        await stack.enter_async_context(view.times.kept(DatabaseRecords(database)))
         for notice in state.notices:
             alarms.raise_alarm(*notice)
 
@@ -197,64 +205,72 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             listeners = stack.enter_context(contextlib.closing(Listeners(settings.api)))
         local_socket = stack.enter_context(listeners.local())
 
-        def received(event: TransportEvent) -> None:
+        def on_transport_event(event: TransportEvent) -> None:
             runner.dispatch(event)
 
-        def knocked(key: str) -> None:
+        def on_knock(key: str) -> None:
             if engine.concerns(key):
                 runner.dispatch(Knocked(key))
 
-        transport = ZeroMQTransport(keys, settings.gossip.listen, engine.allowed, received, knocked=knocked)
+        transport = ZeroMQTransport(keys, settings.gossip.listen, engine.allowed, on_transport_event, knocked=on_knock)
         stack.callback(transport.close)
         records = DatabaseRecords(database)
-        applied_clock = AppliedClock(records, guard)
-        host = Host(settings, birth.name, records, applied_clock, picture, engine, skew.known)
-        keeper = HealthKeeper(database, engine)
-        news = asyncio.Event()
+        applied_clock = AppliedClock(records, watermark)
+        host = Host(settings, node_identity.name, records, applied_clock, view, engine, skew.known)
+        health_writeback = HealthKeeper(database, engine)
+        changed = asyncio.Event()
 
-        def shown(change: Publish) -> None:
-            picture.news(change)
+        def notify_immediate(change: Publish) -> None:
+            view.news(change)
             events.stir()
 
-        def followed(change: Publish) -> None:
+        def notify_deferred(change: Publish) -> None:
             host.news(change)
-            keeper.news(change)
+            health_writeback.news(change)
             skew.news(change)
             departure.news(change)
             address.news(change)
-            sources.news(change)
-            news.set()
+            event_producer.news(change)
+            changed.set()
             if change.settled:
-                guard.settled(engine.replica.fold.clock, engine.replica.knows)
+                watermark.settled(engine.replica.fold.clock, engine.replica.knows)
             if change.settled or any(key.startswith(MEMBER_PREFIX) for key in change.keys):
-                guard.follow(engine.replica.registry.active)
+                watermark.follow(engine.replica.registry.active)
 
-        told = News(shown, followed, lambda key: engine.replica.fold.in_conflict(key), birth.name)
-        stack.callback(told.tell)
+        dispatcher = News(notify_immediate, notify_deferred, lambda key: engine.replica.fold.in_conflict(key), node_identity.name)
+        stack.callback(dispatcher.tell)
 
-        def alarmed(alarm: Alarm) -> None:
-            told.tell()
+        def on_alarm(alarm: Alarm) -> None:
+            dispatcher.tell()
             alarms.raise_alarm(alarm.code, alarm.message, alarm.hint)
-            sources.alarmed(alarm)
+            event_producer.alarmed(alarm)
 
-        def reserved() -> bool:
-            return guard.guard.ceiling > engine.replica.fold.clock.get(birth.actor, 0)
+        def has_reserved_counter() -> bool:
+            return watermark.guard.ceiling > engine.replica.fold.clock.get(node_identity.actor, 0)
 
-        guarded = GuardedLog(database, guard, applied_clock)
-        runner = Runner(engine, transport, guarded, published=told.publish, alarmed=alarmed, recording=recording, reserved=reserved)
+        watermarked_log = GuardedLog(database, watermark, applied_clock)
+        runner = Runner(
+            engine,
+            transport,
+            watermarked_log,
+            published=dispatcher.publish,
+            alarmed=on_alarm,
+            recording=recording,
+            reserved=has_reserved_counter,
+        )
         stack.push_async_callback(runner.stop)
         host.attach(runner)
-        writer = Writer(engine, runner, picture, host.portals.known)
+        writer = Writer(engine, runner, view, host.portals.known)
         departure = Departure(engine, runner, writer, host, database, done=META in state.meta)
-        endings = Endings(engine, writer)
-        rekeying = Rekeying(engine, writer, endings, birth, keys, settings.node)
-        runner.refusal = (lambda: copy_refusal(birth.name)) if state.copy else rekeying.refusal
+        removals = Endings(engine, writer)
+        key_rotation = Rekeying(engine, writer, removals, node_identity, keys, settings.node)
+        runner.refusal = (lambda: copy_refusal(node_identity.name)) if state.copy else key_rotation.refusal
         if state.copy:
             runner.withdraw()
         if original_runs(state):
             stack.callback(asyncio.create_task(announce(engine, keys)).cancel)
         address = OwnAddress(runner, writer, advertised(settings.gossip.listen, settings.gossip.advertise))
-        members = Members(engine, writer, picture, TokenBook(records), birth)
+        members = Members(engine, writer, view, TokenBook(records), node_identity)
         join_server = JoinServer(settings.gossip.join_listen, keys, members.sponsor)
         stack.push_async_callback(join_server.close)
         members.join_endpoint = advertised(settings.gossip.join_listen, settings.gossip.join_advertise)
@@ -263,15 +279,28 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
         def counters() -> dict[str, int]:
             return {**engine.counters, **{f"transport_{name}": value for name, value in dataclasses.asdict(transport.counters).items()}}
 
-        logins = Logins(settings.web.listen, birth.actor.hex()[:8])
-        levels = Levels(engine, writer, picture)
-        history, sources = History(engine, picture, writer, database), EventSources(engine, picture, events, members.standing)
-        acting = (runner, picture, writer, host, members, alarms, departure, levels, skew)
-        node = Node(settings, birth, *acting, counters, history, events, sources, logins, endings, rekeying, address, told)
+        logins = Logins(settings.web.listen, node_identity.actor.hex()[:8])
+        levels = Levels(engine, writer, view)
+        history, event_producer = History(engine, view, writer, database), EventSources(engine, view, events, members.standing)
+        components = (runner, view, writer, host, members, alarms, departure, levels, skew)
+        node = Node(
+            settings,
+            node_identity,
+            *components,
+            counters,
+            history,
+            events,
+            event_producer,
+            logins,
+            removals,
+            key_rotation,
+            address,
+            dispatcher,
+        )
         if settings.alerts.wanted:
-            from agent.alerts.loop import Alerts  # with mail and HTTP clients, which other agents do without
+            from agent.alerts.loop import Alerts  # imported lazily, because it loads mail and HTTP clients
 
-            alerts = Alerts(node, records, news)
+            alerts = Alerts(node, records, changed)
             await alerts.open()
             node = dataclasses.replace(node, alerts=alerts)
         api = make_app(node)
@@ -282,29 +311,29 @@ async def opened(settings: Settings, listeners: Listeners | None = None) -> Asyn
             from agent.web.page import page_files
 
             page = PageService(logins.listen, listeners.page, logins, WebApp(logins, api, page_files()), events.end_streams)
-        sources.started()
+        event_producer.started()
         await events.save()
-        last_words.callback(sources.stopped)
+        stop_event_stack.callback(event_producer.stopped)
         for notice in state.notices:
-            sources.alarmed(Alarm(notice.code, notice.message))
-        yield RunningAgent(node, server, local_socket, page, keeper)
+            event_producer.alarmed(Alarm(notice.code, notice.message))
+        yield RunningAgent(node, server, local_socket, page, health_writeback)
 
 
 def _first(faults: BaseExceptionGroup[PathmeshError]) -> PathmeshError:
-    """One of the errors of a group, which may hold further groups."""
-    found: BaseException = faults
-    while isinstance(found, BaseExceptionGroup):
-        found = found.exceptions[0]
-    assert isinstance(found, PathmeshError)
-    return found
+    """Return the first error of a possibly nested exception group."""
+    error: BaseException = faults
+    while isinstance(error, BaseExceptionGroup):
+        error = error.exceptions[0]
+    assert isinstance(error, PathmeshError)
+    return error
 
 
 def _streams(rows: dict[str, bytes]) -> dict[str, HealthStream]:
-    """The health of other nodes as it was when this one stopped; what cannot be read is asked for again."""
+    """Decode the peer health that was stored at the last shutdown. Unreadable rows are dropped and later pulled again."""
     streams = {}
     for node in [name for name in rows if not name.endswith(SINCE)]:
         try:
             streams[node] = decode_stream(rows[node], boottime_ms(), rows.get(node + SINCE))
-        except ValueError as fault:
-            log.warning("health row dropped", node=node, why=str(fault))
+        except ValueError as error:
+            log.warning("health row dropped", node=node, why=str(error))
     return streams

@@ -1,4 +1,4 @@
-"""One running node: everything that its faces and loops share."""
+"""The `Node` container, which holds the components that the API and the background loops share."""
 
 import asyncio
 from collections.abc import Callable, Mapping
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """Made once by the daemon, read by the API."""
+    """The components of a running node. The daemon creates it once, and the API reads it."""
 
     settings: Settings
     birth: Birth
@@ -47,7 +47,7 @@ class Node:
     levels: Levels
     skew: ClockSkew
     counters: Callable[[], Mapping[str, int]]
-    """The protocol's and the transport's counters."""
+    """Returns the counters of the protocol and the transport."""
     history: History
     events: EventLog
     sources: EventSources
@@ -59,8 +59,8 @@ class Node:
     status: SharedAnswer = field(default_factory=SharedAnswer)
     metrics: SharedAnswer = field(default_factory=SharedAnswer)
     searching: asyncio.Lock = field(default_factory=asyncio.Lock)
-    """One search at a time: each busy thread makes the event loop wait longer for its turn."""
+    """Serializes searches, because every busy thread makes the event loop wait longer for the GIL."""
     unserved: dict[Code, str] = field(default_factory=dict)
-    """Why a port that the settings name is not served."""
+    """The reasons why configured ports are not being served, by code."""
     alerts: "Alerts | None" = None
-    """None where the settings name no destination."""
+    """None if no alert destination is configured."""

@@ -1,4 +1,4 @@
-"""What systemd sees of the agent: its log lines, how it stands, and no core dump."""
+"""Integration with systemd: logging setup, readiness notification, and suppression of core dumps."""
 
 import logging
 import os
@@ -15,16 +15,17 @@ from agent.settings.file import LogSettings
 
 
 class _ForJournal(logging.Formatter):
-    """What is logged by the standard library's means, with its priority."""
+    """Formatter that adds the journal priority to records of the standard `logging` module."""
 
     def format(self, record: logging.LogRecord) -> str:
         return with_priority(record.levelname.lower(), super().format(record))
 
 
 def configure(settings: LogSettings) -> None:
-    """Set up structlog once, at start: lines for people or JSON for collectors, on standard error.
+    """Configure structlog to write text or JSON lines to standard error. Call this once at startup.
 
-    The journal gets each line's priority, and adds the time itself. JSON keeps its `timestamp`: collectors read it.
+    Lines for the journal get a priority and no timestamp, because the journal adds its own. JSON always keeps its `timestamp`,
+    which log collectors read.
     """
     journal = is_journal()
     if logging.lastResort is not None:
@@ -49,13 +50,14 @@ def configure(settings: LogSettings) -> None:
 
 
 def forbid_core_dumps() -> None:
-    """Keep the memory of this process and its children, with keys and credentials in it, out of core dumps (core(5)).
+    """Keep the memory of this process and its children out of core dumps (core(5)), because it contains keys and credentials.
 
-    The kernel ignores the limit where dumps are piped to a program; with an empty filter that gets none of the process's data.
-    PR_SET_DUMPABLE is not used: it would close /proc/PID to the agent's own user, and to tools such as `ss -p`.
+    The kernel ignores RLIMIT_CORE if dumps are piped to a program. The empty coredump filter ensures that such a program gets none
+    of the process's data. PR_SET_DUMPABLE is not used, because it would hide /proc/PID from the agent's own user and from tools
+    such as `ss -p`.
     """
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-    with suppress(OSError):  # a kernel that makes no dumps has no such file
+    with suppress(OSError):  # the file does not exist on kernels without core dump support
         Path("/proc/self/coredump_filter").write_bytes(b"0")
 
 
