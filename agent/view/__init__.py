@@ -1,1 +1,1 @@
-"""What this node answers from, in memory."""
+"""The in-memory view of the cluster's configuration and health, from which API requests are answered."""

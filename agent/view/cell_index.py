@@ -1,4 +1,4 @@
-"""One cell of every node, as each told it last."""
+"""An index of one particular health cell across all nodes."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Generic, TypeVar
@@ -10,7 +10,7 @@ Said = TypeVar("Said")
 
 
 class ToldCell(Generic[Said]):
-    """What the cell with this `key` says, by node. `read` is called once for each cell."""
+    """The latest decoded value of the cell `key`, by node. `read` is called once per version of a cell."""
 
     def __init__(self, key: tuple[str, str], read: Callable[[CellView], Said]) -> None:
         self._key = key
@@ -18,20 +18,20 @@ class ToldCell(Generic[Said]):
         self._held: dict[str, Held] = {}
         self.by_node: dict[str, Said] = {}
 
-    def look(self, streams: Mapping[str, HealthStream], moved: Iterable[str] | None = None) -> bool:
-        """Take what the streams of the nodes that `moved` (None: of all) say now; whether it is something else than before."""
-        other = False
-        for node in [*streams, *self._held] if moved is None else moved:
-            held = streams[node].entries.get(self._key) if node in streams else None
-            if held is self._held.get(node):
+    def look(self, streams: Mapping[str, HealthStream], changed_nodes: Iterable[str] | None = None) -> bool:
+        """Reread the cell of `changed_nodes` (all nodes if None), and return whether any value changed."""
+        changed = False
+        for node in [*streams, *self._held] if changed_nodes is None else changed_nodes:
+            entry = streams[node].entries.get(self._key) if node in streams else None
+            if entry is self._held.get(node):
                 continue
             before = self.by_node.get(node)
-            if held is None or held.cell.state == ABSENT:
+            if entry is None or entry.cell.state == ABSENT:
                 self._held.pop(node, None)
                 self.by_node.pop(node, None)
             else:
-                self._held[node], self.by_node[node] = held, self._read(held.cell)
-            other |= self.by_node.get(node) != before
-        if other:  # in one order, whichever came first
+                self._held[node], self.by_node[node] = entry, self._read(entry.cell)
+            changed |= self.by_node.get(node) != before
+        if changed:  # sort, so that the order does not depend on arrival
             self.by_node = dict(sorted(self.by_node.items()))
-        return other
+        return changed

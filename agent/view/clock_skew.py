@@ -1,7 +1,10 @@
-"""How far other hosts' wall clocks are from this one's, as their own times tell. For people only: nothing is decided by wall clocks.
+"""Estimation of the peers' wall clock offsets from the timestamps in their health updates.
 
-A change that comes in was observed at its node's wall time, and was on its way for a while. So of several samples the latest-looking
-one is nearest the truth, as in Cristian's algorithm (1989); a single one may have waited anywhere, and proves nothing of a clock behind.
+The estimates are informational. No decision depends on wall clocks.
+
+An update carries the sender's wall time and spends an unknown time in transit. The largest of several samples therefore has the
+smallest error, as in Cristian's algorithm (1989). A single sample may have been delayed anywhere, so it cannot show that a clock is
+behind.
 """
 
 import time
@@ -13,14 +16,14 @@ from gossip.events import Publish
 from gossip.runner import boottime_ms
 
 MOST_SECONDS = 60.0
-"""A difference up to this is not worth a word."""
+"""The largest offset that is not reported."""
 SAMPLES = 8
 LEAST = 2
-"""So many samples make an estimate."""
+"""The number of samples that an estimate requires."""
 
 
 class ClockSkew:
-    """Samples of each node's wall clock against this one's, in seconds; positive = ahead."""
+    """Samples of each peer's clock offset in seconds. A positive offset means that the peer is ahead."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
@@ -28,14 +31,14 @@ class ClockSkew:
         self._newest: dict[str, float] = {}
 
     def news(self, change: Publish) -> None:
-        """Take a sample from each node whose health has moved."""
+        """Take a sample from each peer whose health changed."""
         for name in change.health - {self._engine.identity.name}:
             stream = self._engine.exchange.streams.get(name)
             if stream is None:
                 self._samples.pop(name, None)
                 self._newest.pop(name, None)
                 continue
-            newest = max([held.cell.observed_at for held in stream.entries.values()] or [0.0])
+            newest = max([entry.cell.observed_at for entry in stream.entries.values()] or [0.0])
             before = self._newest.get(name)
             self._newest[name] = newest
             if before is not None and newest > before and stream.fresh:
@@ -43,5 +46,5 @@ class ClockSkew:
                 self._samples[name].append(newest - sent)
 
     def known(self) -> Mapping[str, float]:
-        """The estimate for each node of which enough is known."""
+        """Return the estimated offset of each peer that has enough samples."""
         return {name: max(samples) for name, samples in self._samples.items() if len(samples) >= LEAST}

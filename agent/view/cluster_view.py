@@ -1,6 +1,7 @@
-"""What this node answers from: the configuration view and the matrix, kept in memory and moved by the engine's news.
+"""The cluster view: a materialized in-memory view of the configuration and the health matrix.
 
-Nothing here reads the database. News only mark what is out of date; it is worked out when somebody asks, row by row.
+The view never reads the database. It is updated lazily in three steps. `on_change` only records what changed. When a reader
+arrives, `_mark_dirty` finds the affected rows, and `_refresh` rebuilds them.
 """
 
 import asyncio
@@ -42,74 +43,74 @@ from store.replica.auth.members import MemberState
 
 KINDS = tuple(JUDGES)
 AT_ONCE = 256
-"""Sections or cells that are worked out on the event loop at a time: it stands still for some 5 ms."""
+"""How many sections or cells are processed on the event loop without yielding. This blocks the loop for about 5 ms."""
 _PASSES = 4
-"""How often all rows may be worked out in turns for one reader; if news come faster than that, the rest is done at once."""
+"""How many batched passes over all rows one reader makes. If changes keep arriving, the rest is rebuilt without yielding."""
 _TRIES = 3
-"""How often a configuration that changes meanwhile is prepared anew."""
+"""How often preparation is attempted while the configuration keeps changing."""
 
 
 class Picture(Told):
-    """The state of the cluster as this node holds it."""
+    """This node's view of the cluster's configuration and health."""
 
     def __init__(self, engine: Engine, ahead: Callable[[], Mapping[str, float]] = dict) -> None:
-        """`ahead()` says how far other nodes' wall clocks are ahead, in seconds, as far as that is known."""
+        """Create the view. `clock_offsets()` returns the known offsets of the peers' wall clocks, in seconds ahead."""
         self._engine = engine
         self._ahead = ahead
         self._config: ConfigView | None = None
         self.terms = Terms(engine)
-        """When maintenance and acceptances end here."""
+        """The local expiry times of maintenance windows and acceptances."""
         self.models = SharedModels(lambda: engine.replica.fold.level)
-        """The typed model of the configuration, and of what somebody would make of it."""
+        """Cache of typed models, for the current configuration and for proposed edits."""
         self.texts = SharedTexts()
-        """The canonical text of either."""
+        """Cache of the canonical texts of the same documents."""
         self.multipathd: Live | None = None
-        """What this node's own daemon said when apply asked it last."""
+        """The snapshot of the local multipathd from the last apply."""
         self.device_names: Callable[[], Mapping[str, str]] = dict
-        """What this node's host calls its devices now, and the WWID of the LUN behind each."""
+        """Returns the current local device names, each with the WWID of its LUN."""
         self._inferred = InferredGroups()
         self._inferred.look(engine.exchange.streams)
         self.proxmox = ProxmoxTold()
-        """Proxmox VE's own storages on LUNs."""
+        """The Proxmox VE storages that nodes report on LUNs."""
         self.proxmox.look(engine.exchange.streams)
         self._rows: dict[str, dict[str, Row]] = {kind: {} for kind in KINDS}
         self._encoded: dict[tuple[str, str], bytes] = {}
         self._brief: dict[tuple[str, str], bytes] = {}
         self.lun_texts: dict[str, tuple[bytes, tuple[str, ...]]] = {}
-        """By WWID: what the status has made of a row. It is dropped here when it is out of date."""
+        """The status report's encoded form of each LUN row, by WWID. This class evicts outdated entries."""
         self._versions = RowVersions()
         self.times = RowTimes()
         self._grounds = Grounds(self, self.proxmox)
         self._unread = set(engine.exchange.streams)
-        """The nodes whose health has moved since rows were marked."""
+        """The nodes whose health changed since the last `_mark_dirty`."""
         self._marked_version = -1
         self._marked_config: ConfigView | None = None
         self._reporters: dict[str, Reporter] = {}
         self._dirty: set[Key] = set()
         self._all_dirty = True
         self._lacking: dict[Key, list[str]] = {}
-        """The rows in which nodes lack a cell: there alone it shows whether these have applied the configuration."""
+        """The nodes without a cell, by row. Only these rows depend on whether a node has applied the configuration."""
         self._map_counts: Counter[tuple[str, CellState]] = Counter()
         self._newest: dict[str, float] = {}
         self._reorder = False
-        """Rows came or went since they were put in order."""
+        """Whether rows were added or removed since the last sort."""
         self._working = asyncio.Lock()
         self._preparing = asyncio.Lock()
         self._prepared: Mapping[str, Options] | None = None
-        """The document whose meaning was worked out last."""
+        """The document that `prepare_config` processed last."""
         self._ordered: list[tuple[str, str]] = []
         self._answered: dict[str, tuple[CellView | None, float | None]] = {}
-        """By node: the cell with its facts, and when its multipathd answered last, if it does not now."""
+        """By node: its facts cell, and the time of multipathd's last reply if multipathd is not responding."""
         self._left: frozenset[str] = frozenset()
         self._excluded: frozenset[str] = frozenset()
         self._version = 0
         self._moved: dict[tuple[str, str], Row | None] | None = None
-        """Rows that are not what they were when last asked, as they were then; None while nobody asks."""
+        """The previous values of the rows that changed since the last `pop_row_changes`. None while tracking is off."""
 
-    # -- news ---------------------------------------------------------------------------------------------------------
+    # -- change notifications -----------------------------------------------------------------------------------------
 
     def news(self, change: Publish) -> None:
-        """Take note of what moved."""
+        """Record a change from the engine, without rebuilding anything."""
         if change.keys or change.settled:
             self.terms.news(change)
         if change.keys:
@@ -123,14 +124,17 @@ class Picture(Told):
 
     @property
     def version(self) -> int:
-        """Moves with everything that readers see."""
+        """A counter that increases whenever anything that readers can see changes."""
         self._note_maintenance()
         return self._version
 
     def _note_maintenance(self) -> None:
-        """Maintenance ends by the clock, without any news. A node that has left counts as little as one in maintenance."""
-        maintained = self.maintenance()  # first, for it may find that the members are others
-        excluded = self._left.union(maintained)
+        """Update the nodes that are excluded from roll-ups: those in maintenance and those that have left.
+
+        This is checked on every read, because maintenance expires without a change notification.
+        """
+        in_maintenance = self.maintenance()  # must come first, because it may update `_left`
+        excluded = self._left.union(in_maintenance)
         if excluded != self._excluded:
             self._excluded = excluded
             self._all_dirty = True
@@ -140,7 +144,7 @@ class Picture(Told):
 
     @property
     def config(self) -> ConfigView:
-        """The configuration now."""
+        """The current configuration."""
         if self._config is None:
             registry = self._engine.replica.registry
             members = [member.name for member in registry.active]
@@ -150,7 +154,7 @@ class Picture(Told):
         return self._config
 
     async def ready(self) -> None:
-        """Have a large configuration's meaning and text worked out beside the event loop: who needs them soon waits for this first."""
+        """Build the model and text of a large configuration in a worker thread. Await this before using either."""
         async with self._preparing:
             for _ in range(_TRIES):
                 config = self.config
@@ -161,69 +165,70 @@ class Picture(Told):
 
     def _prepare(self, config: ConfigView) -> None:
         self.models(config.document, config.order)
-        with suppress(UsageError):  # no text can carry it: whoever needs one is told
+        with suppress(UsageError):  # the document has no text form, and callers that need the text get the error
             self.texts(config.document)
 
     def maintenance(self) -> Mapping[str, Maintenance]:
-        """The nodes that are in maintenance now: they are shown as ever, and count nowhere."""
-        now, config, holding = time.time(), self.config, {}
+        """Return the nodes that are currently in maintenance. They are still shown, but do not count in any roll-up."""
+        now, config, active = time.time(), self.config, {}
         for name, written in config.maintenance.items():
-            term = self.terms.here(MAINTENANCE + name, config.acks[MAINTENANCE + name][1])
-            found = written if term is None else Maintenance(written.reason, *term)
-            if found.holds(now):
-                holding[name] = found
-        return holding
+            period = self.terms.here(MAINTENANCE + name, config.acks[MAINTENANCE + name][1])
+            maintenance = written if period is None else Maintenance(written.reason, *period)
+            if maintenance.holds(now):
+                active[name] = maintenance
+        return active
 
     # -- the matrix ---------------------------------------------------------------------------------------------------
 
     @property
     def own_name(self) -> str:
-        """This node."""
+        """The name of this node."""
         return self._engine.identity.name
 
     def node_names(self) -> list[str]:
-        """The members that are shown, by name: all but the retired."""
+        """Return the sorted names of all members that are not retired."""
         return [name for name, member in sorted(self._engine.replica.registry.by_name.items()) if member.state is not MemberState.RETIRED]
 
     def reporters(self) -> dict[str, Reporter]:
-        """How far the word of each member that is shown counts now."""
+        """Return the current freshness of each listed member's reports."""
         now = boottime_ms()
-        return {name: self._engine.reporter(name, now) for name in self.node_names()}
+        return {member_name: self._engine.reporter(member_name, now) for member_name in self.node_names()}
 
     def heard(self) -> list[str]:
-        """The members whose word is fresh now, by name."""
-        return [name for name, reporter in self.reporters().items() if reporter is Reporter.FRESH]
+        """Return the sorted names of the members whose reports are fresh."""
+        return [name for name, freshness in self.reporters().items() if freshness is Reporter.FRESH]
 
     def _told_reporters(self) -> dict[str, Reporter]:
-        """The same as the news told it last: what rows are made from must not move without news, or they would stay as they are.
+        """Return each member's freshness as the engine last published it.
 
-        An agent that was stopped for a while and goes on would else find everybody's word old, and never hear that it is not.
+        The inputs of rows must not change without a notification, or the rows would never be corrected. For example, an agent that
+        resumes after a pause would see all reports as stale, and would never be notified that they are fresh.
         """
         engine = self._engine
         return {name: engine.published_reporter(name) or engine.reporter(name, boottime_ms()) for name in self.node_names()}
 
     def rows(self, kind: str) -> Mapping[str, Row]:
-        """The rows of one kind by id, in order of id."""
+        """Return the rows of one kind, keyed and sorted by id."""
         self._refresh()
         return self._rows.get(kind, {})
 
     def rows_counting(self, node: str) -> Mapping[str, Mapping[str, Row]]:
-        """All rows by kind, judged as if this node were not in maintenance: whoever repairs it asks what is left to do."""
+        """Return all rows by kind, diagnosed as if `node` were not in maintenance. This shows an admin what is left to repair."""
         self._mark()
         reporters, expectations = self._reporters, self._grounds.expectations
         unsettled, excluded = self._grounds.unsettled, self._excluded - {node}
-        found = {}
+        rows = {}
         for kind in KINDS:
             sources = Sources({name: self.cells_of(name, kind) for name in reporters}, reporters, unsettled, excluded)
-            found[kind] = {row.id: row for row in judged_rows(kind, sources, expectations.get(kind, {}))}
-        return found
+            rows[kind] = {row.id: row for row in judged_rows(kind, sources, expectations.get(kind, {}))}
+        return rows
 
     def encoded_rows(self, keys: Iterable[tuple[str, str]]) -> list[bytes]:
-        """The JSON of rows, each encoded once for as long as it does not change."""
+        """Return the JSON of the given rows. Each encoding is cached until its row changes."""
         return self._rows_as(keys, self._encoded, lambda row: row_json(row, self.seq))
 
     def brief_rows(self, keys: Iterable[tuple[str, str]]) -> list[bytes]:
-        """The same in brief: see `agent.view.matrix.brief_json`."""
+        """Return the cached brief JSON of the given rows. See `agent.view.matrix.brief_json`."""
 
         def brief(row: Row) -> dict[str, Any]:
             return brief_row(row, configured(self.config, row.kind, row.id), self.since(row.kind, row.id))
@@ -236,29 +241,29 @@ class Picture(Told):
         self._refresh()
         encoded = []
         for key in keys:
-            found = kept.get(key)
-            if found is None:
-                found = kept[key] = msgspec.json.encode(document(self._rows[key[0]][key[1]]))
-            encoded.append(found)
+            row_json_bytes = kept.get(key)
+            if row_json_bytes is None:
+                row_json_bytes = kept[key] = msgspec.json.encode(document(self._rows[key[0]][key[1]]))
+            encoded.append(row_json_bytes)
         return encoded
 
     def changes(self, version: int) -> Changes | None:
-        """Which rows have changed since that version; None if that is not known any more."""
+        """Return the rows that changed since `version`, or None if that is no longer known."""
         self._refresh()
         return self._versions.since(version) if version <= self._version else None
 
     def row_keys(self) -> list[tuple[str, str]]:
-        """All rows' keys, kind by kind, in order."""
+        """Return the keys of all rows, ordered by kind and id."""
         self._refresh()
         return self._ordered
 
     def watch(self) -> None:
-        """Begin to remember which rows move, for `moves`; what is there now is no move."""
+        """Start recording row changes for `pop_row_changes`, relative to the current rows."""
         self._refresh()
         self._moved = {}
 
     def moves(self) -> dict[tuple[str, str], tuple[Row | None, Row | None]]:
-        """The rows that moved since the last call (or since `watch`), each as it was then and as it is; None where there is none."""
+        """Return the old and new value of each row that changed since the last call. None stands for an absent row."""
         self._refresh()
         before, self._moved = self._moved or {}, {}
         keys = sorted(before, key=lambda key: (KINDS.index(key[0]), key[1]))
@@ -266,45 +271,45 @@ class Picture(Told):
         return {key: pair for key, pair in pairs if pair[0] != pair[1]}
 
     def since(self, kind: str, name: str) -> Since:
-        """Since when this node has seen the row's present roll-up."""
+        """Return since when this node has seen the row in its current roll-up state."""
         return self.times.of((kind, name))
 
     def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
-        """The node's cells as they came, those that are gone too."""
+        """Return the node's stream entries as received, including those marked absent."""
         stream = self._engine.exchange.streams.get(node)
         return stream.entries if stream is not None else {}
 
     def age_seconds(self, node: str) -> float | None:
-        """How old the node's newest word is; None if it was never heard."""
+        """Return the age of the node's latest report, or None if the node was never reachable."""
         stream = self._engine.exchange.streams.get(node)
         if stream is None or not stream.fresh:
             return None
         return 0.0 if stream is self._engine.exchange.own.stream else stream.age_ms(boottime_ms()) / 1000
 
     def host_age_seconds(self, node: str) -> float | None:
-        """How old the newest word of the node's host is: while its multipathd does not answer, nobody knows more than it told last."""
+        """Return the age of the node's host data. It exceeds the age of the report while multipathd is not responding."""
         age, cell = self.age_seconds(node), self.cell(node, NODE_FACTS, "node")
-        known = self._answered.get(node)
-        if known is None or known[0] is not cell:  # it is asked for with each LUN, and a cell is never changed
+        cached = self._answered.get(node)
+        if cached is None or cached[0] is not cell:  # called once per LUN, and cells are immutable
             answered = self.node_facts(node).answered
-            known = self._answered[node] = (cell, None if answered is UNSET else answered)
-        if age is None or known[1] is None:
+            cached = self._answered[node] = (cell, None if answered is UNSET else answered)
+        if age is None or cached[1] is None:
             return age
-        return max(age, time.time() - (known[1] - self._ahead().get(node, 0.0)))
+        return max(age, time.time() - (cached[1] - self._ahead().get(node, 0.0)))
 
     def seq(self, node: str, kind: str, name: str) -> int:
-        """The position of the node's stream at which the cell last changed; 0 if there is none."""
+        """Return the stream position at which the cell last changed, or 0 if there is no such cell."""
         stream = self._engine.exchange.streams.get(node)
         entry = stream.entries.get((kind, name)) if stream is not None else None
         return entry.seq if entry is not None else 0
 
     def map_counts(self, node: str) -> dict[str, int]:
-        """How many of the node's maps are shown in each state, mild to severe; states of none are left out."""
+        """Return the number of the node's maps in each state, in order of increasing severity. Zero counts are omitted."""
         self._refresh()
         return {state.value: count for state in CellState if (count := self._map_counts[node, state])}
 
     def observed_at(self, node: str) -> float:
-        """The wall time (seconds) of the node's newest cell; 0 if it has none."""
+        """Return the Unix time of the node's newest cell, or 0 if it has none."""
         self._mark()
         if (stream := self._engine.exchange.streams.get(node)) is None:
             return 0.0
@@ -312,15 +317,15 @@ class Picture(Told):
             self._newest[node] = max((cell.observed_at for cell in stream.cells()), default=0.0)
         return self._newest[node]
 
-    # -- working rows out ---------------------------------------------------------------------------------------------
+    # -- rebuilding rows ----------------------------------------------------------------------------------------------
 
     @property
     def rows_at_once(self) -> int:
-        """How many rows make one turn on the event loop."""
+        """The number of rows to process before yielding to the event loop."""
         return max(1, AT_ONCE // max(1, len(self._reporters)))
 
     async def refreshed(self) -> None:
-        """Have all rows worked out but those of one turn, so many at a time that everything else gets its turn in between."""
+        """Rebuild dirty rows in batches until at most one batch is left, yielding to the event loop after each."""
         async with self._working:
             self._mark()
             for _ in range(_PASSES * max(len(self._dirty), len(self._ordered)) // self.rows_at_once):
@@ -331,51 +336,51 @@ class Picture(Told):
                 self._mark()
 
     def _mark(self) -> None:
-        """Find the rows that the news have touched."""
+        """Mark the rows that the recorded changes affect as dirty."""
         if self.version == self._marked_version:
             return
-        config, grounds, reporters = self.config, self._grounds, self._told_reporters()
+        config, tracker, reporters = self.config, self._grounds, self._told_reporters()
         touched: set[Key] = set()
         for node in self._unread:
-            touched.update(grounds.take_cells(node))
+            touched.update(tracker.take_cells(node))
             self._newest.pop(node, None)
         self._unread.clear()
         if config is not self._marked_config:
-            luns = grounds.take_luns(config)
+            luns = tracker.take_luns(config)
             self._versions.change((key for key in luns if key[1] in self._rows[MULTIPATH_MAP]), self._version)
             touched.update(luns)
-        for key in touched:  # their texts hold more than the row does, which may stay as it is
+        for key in touched:  # the encodings contain more than the row, so they can change even if the row does not
             self._drop(key)
         if config is not self._marked_config or any(kind == STORAGE for kind, _ in touched):
-            touched.update(grounds.take_others(config))
-        if turned := grounds.take_unsettled(config, reporters):
-            touched.update(key for key, nodes in self._lacking.items() if any(node in turned for node in nodes))
+            touched.update(tracker.take_others(config))
+        if flipped_nodes := tracker.take_unsettled(config, reporters):
+            touched.update(key for key, nodes in self._lacking.items() if any(node in flipped_nodes for node in nodes))
         if self._all_dirty or reporters != self._reporters:
-            touched |= grounds.keys()
+            touched |= tracker.keys()
         self._dirty.update(key for key in touched if key[0] in JUDGES)
         self._marked_version, self._marked_config, self._reporters, self._all_dirty = self._version, config, reporters, False
 
     def _refresh(self, most: int | None = None) -> None:
-        """Work out the rows that are out of date; with `most` so many of them."""
+        """Rebuild the dirty rows, or at most `max_rows` of them."""
         self._mark()
         if not self._dirty:
             return
-        grounds, dirty = self._grounds, sorted(islice(self._dirty, most))
+        tracker, dirty = self._grounds, sorted(islice(self._dirty, most))
         for kind in KINDS:
             if ids := [name for k, name in dirty if k == kind]:
                 cells = {node: self._raw_cells(node, kind, ids) for node in self._reporters}
-                sources = Sources(cells, self._reporters, grounds.unsettled, self._excluded)
-                rows = {row.id: row for row in judged_rows(kind, sources, grounds.expectations.get(kind, {}), ids=ids)}
+                sources = Sources(cells, self._reporters, tracker.unsettled, self._excluded)
+                rows = {row.id: row for row in judged_rows(kind, sources, tracker.expectations.get(kind, {}), ids=ids)}
                 for name in ids:
                     self._store((kind, name), rows.get(name))
         self._dirty.difference_update(dirty)
-        if self._reorder and not self._dirty:  # whoever reads rows before the rest is done has that done first
+        if self._reorder and not self._dirty:  # readers always finish the remaining rows first
             self._rows = {kind: {name: rows[name] for name in sorted(rows)} for kind, rows in self._rows.items()}
             self._ordered = [(kind, name) for kind in KINDS for name in self._rows[kind]]
             self._reorder = False
 
     def _store(self, key: Key, row: Row | None) -> None:
-        """Take a row in place of the one that is held; None if there is none any more."""
+        """Replace the stored row, or remove it if `row` is None."""
         kind, name = key
         before = self._rows[kind].get(name)
         if before == row:
@@ -395,7 +400,7 @@ class Picture(Told):
             return
         self._rows[kind][name] = row
         self._versions.change([key], self._version)
-        if lacking := [node for node, shown in row.nodes.items() if shown.cell is None]:
+        if lacking := [node for node, effective in row.nodes.items() if effective.cell is None]:
             self._lacking[key] = lacking
         self.times.move(before, row, time.time())
 
@@ -410,4 +415,4 @@ class Picture(Told):
 
 
 def _states(row: Row | None) -> list[tuple[str, CellState]]:
-    return [(node, shown.state) for node, shown in row.nodes.items()] if row is not None else []
+    return [(node, effective.state) for node, effective in row.nodes.items()] if row is not None else []

@@ -1,4 +1,4 @@
-"""One canonical text of a document for all who need it or its digest: only the sections that changed are written anew."""
+"""A cache of the canonical text of configuration documents, which serializes only the sections that changed."""
 
 from bisect import bisect_left
 from collections.abc import Sequence
@@ -8,11 +8,11 @@ from store.document import Document, config_keys, config_rank, differing
 from store.section_config import write_section
 
 KEPT = 2
-"""How many texts are held: of the document as it is, and as an edit would make it."""
+"""The cache capacity: the current document, and the result of one proposed edit."""
 
 
 class Text(NamedTuple):
-    """The canonical text of a document: its keys in their order, the section of each, and all of them joined."""
+    """The canonical text of a document: its ordered keys, the section of each key, and the joined text."""
 
     document: Document
     keys: Sequence[str] = ()
@@ -20,12 +20,12 @@ class Text(NamedTuple):
     whole: str = ""
 
     def span(self, key: str) -> slice:
-        """The place of a key among the sections; an empty one where it would stand, if it is not there."""
-        place = bisect_left(self.keys, config_rank(key), key=config_rank)
-        return slice(place, place + (key in self.document))
+        """Return the slice of a key's section. For an absent key, return the empty slice at its insertion point."""
+        index = bisect_left(self.keys, config_rank(key), key=config_rank)
+        return slice(index, index + (key in self.document))
 
     def of(self, document: Document) -> "Text":
-        """The text of another document. Raises UsageError as `write` does."""
+        """Return the text of another document, reusing unchanged sections. Raises UsageError like `write`."""
         changed = config_keys(differing(self.document, document))
         if not changed:
             return self._replace(document=document)
@@ -38,7 +38,7 @@ class Text(NamedTuple):
 
 
 class SharedTexts:
-    """Does what `write` does, from the last documents that were asked for, on any thread. They must not be changed."""
+    """A caching replacement for `write` that may be called from any thread. Documents must not be mutated afterwards."""
 
     def __init__(self) -> None:
         self._written = [Text({})]
@@ -47,8 +47,8 @@ class SharedTexts:
         return self.by_section(document).whole
 
     def by_section(self, document: Document) -> Text:
-        """The same with its sections."""
-        held = self._written
-        found = next((text for text in held if text.document is document), None) or held[0].of(document)
-        self._written = [found, *(text for text in held if text.sections is not found.sections)][:KEPT]
-        return found
+        """Return the text together with its sections."""
+        cached = self._written
+        result = next((text for text in cached if text.document is document), None) or cached[0].of(document)
+        self._written = [result, *(text for text in cached if text.sections is not result.sections)][:KEPT]
+        return result

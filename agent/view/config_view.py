@@ -1,6 +1,6 @@
-"""The folded configuration as readers see it: documents, digests, the typed model, expected nodes and problems.
+"""An immutable snapshot of the configuration: documents, digests, the typed model, expected nodes and problems.
 
-A view is a picture of one moment. What costs time (text, digests, the model) is worked out when somebody asks, and kept.
+Expensive properties (text, digests, the model) are computed on first use and cached.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -21,7 +21,7 @@ from store.section_config import apply_digest, config_digest, text_digest, write
 
 
 class ConfigView:
-    """One moment's configuration. Everything on it is a function of the fold and the members at that moment."""
+    """A snapshot of the configuration, derived from the register map and the members at one moment."""
 
     def __init__(
         self,
@@ -44,26 +44,26 @@ class ConfigView:
             key: (str(winner.dot), winner.value or {}) for key, winner in others.items() if key.startswith("ack/")
         }
         self.inferred = dict(inferred)
-        """The names of the volume groups that nodes found on each LUN, where a storage without a base needs them."""
+        """The volume groups that nodes report on each LUN, for storages that have no base."""
         self._proxmox = proxmox
 
     @cached_property
     def maintenance(self) -> Mapping[str, Maintenance]:
-        """The nodes in maintenance, also those whose time has ended since."""
+        """The maintenance windows by node, including expired ones."""
         return read_maintenance((key, options) for key, (_, options) in self.acks.items())
 
     def but(self, sections: Mapping[str, tuple[Options, tuple[int, bytes]] | None]) -> "ConfigView":
-        """The same with other values and ranks of these sections, or without them."""
+        """Return a copy in which these sections have the given value and rank. None removes a section."""
         view = ConfigView.__new__(ConfigView)
-        vars(view).update({name: held for name, held in vars(self).items() if not hasattr(ConfigView, name)})  # nothing that was worked out
+        vars(view).update({name: value for name, value in vars(self).items() if not hasattr(ConfigView, name)})  # no cached properties
         merged = {**{key: (value, self.order[key]) for key, value in self.document.items()}, **sections}
-        view.document = {key: found[0] for key, found in merged.items() if found is not None}
-        view.order = {key: found[1] for key, found in merged.items() if found is not None}
+        view.document = {key: section[0] for key, section in merged.items() if section is not None}
+        view.order = {key: section[1] for key, section in merged.items() if section is not None}
         return view
 
     @property
     def overrides(self) -> str:
-        """The free-form overrides; empty if there are none."""
+        """The free-form overrides, or an empty string."""
         return self.document.get(OVERRIDES, {}).get("text", "")
 
     @cached_property
@@ -76,7 +76,7 @@ class ConfigView:
         """The digest of the `config` document."""
         try:
             return text_digest(self.text)
-        except UsageError:  # no text can carry it
+        except UsageError:  # the document has no text form
             return config_digest(self.document)
 
     @cached_property
@@ -86,12 +86,12 @@ class ConfigView:
 
     @cached_property
     def apply_digest(self) -> str:
-        """The digest that says what a host should have: of both documents, and of how they are rendered."""
+        """The digest of a host's desired state. It covers both documents and how they are rendered."""
         return apply_digest(self.digest, self.overrides_digest, rendering(self.level))
 
     @cached_property
     def model(self) -> Model:
-        """The typed model, with what makes no sense left out."""
+        """The typed model, without invalid entries."""
         model = self._models(self.document, self.order)
         return model if model.level == self.level else replace(model, level=self.level)
 
@@ -106,5 +106,5 @@ class ConfigView:
 
     @cached_property
     def problems(self) -> tuple[Problem, ...]:
-        """What in the configuration needs somebody's attention."""
+        """The problems in the configuration that need an admin's attention."""
         return (*self.model.problems, *self._expected[1], *(shared_keys(self.model) if len(self.members) > 1 else ()))

@@ -1,7 +1,8 @@
-"""Who sees whom: what each node reports of its own connections, and the matrix that this makes.
+"""Peer connectivity: each node's report on its own links, and the node-by-node matrix built from these reports.
 
-A node tells the exceptions only: members that are up, by all it knows, but of which it hears nothing itself (`unheard`), or to which its
-own connection does not stand (`unreached`). Each node makes its connection to each other, so a barrier can be passable one way.
+A node reports only exceptions among the members that it believes to be up. It receives nothing directly from those in `unheard`,
+and its outgoing connection to those in `unreached` is down. Each node opens its own connection to each peer, so a link can fail in
+only one direction.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,36 +17,37 @@ REACH_ID = "reach"
 HEARD_WITHIN_MS = 10_000
 HEARD_PER_PEER_MS = 3_000
 HEARD_PER_PEER_MOST_MS = 15_000
-"""How long a peer may be silent: in a quiet cluster each peer speaks to each other about once per round of pulls.
+"""These three values bound how long a peer may be silent: a base time, an allowance per peer, and a cap on that allowance.
 
-With many peers a round is long: then one that was not heard directly for a while is asked (gossip/peers/failure_detector.py), and answers.
+In a quiet cluster, each pair of nodes talks about once per round of pulls. Rounds are long in a large cluster, so the failure
+detector probes a peer that has been silent for a while (gossip/peers/failure_detector.py).
 """
 MOST_NAMES = 256
 
 
 class Reach(NamedTuple):
-    """The exceptions of one node."""
+    """The peers from which a node receives nothing, and the peers to which it cannot connect."""
 
     unheard: frozenset[str] = frozenset()
     unreached: frozenset[str] = frozenset()
 
 
 class _Told(Detail, frozen=True):
-    """The same as a cell's detail."""
+    """The form of `Connectivity` in a cell's detail."""
 
     unheard: Sequence[str] = []
     unreached: Sequence[str] = []
 
 
 def look(engine: Engine, now_ms: int) -> Reach:
-    """What this node finds now, among the members that it keeps a connection to and that are not offline for everybody."""
-    patience = HEARD_WITHIN_MS + min(HEARD_PER_PEER_MS * len(engine.peers), HEARD_PER_PEER_MOST_MS)
-    unheard, unreached, liveness = set(), set(), engine.liveness
+    """Return this node's current connectivity to the peers that it keeps a connection to and that are not offline."""
+    timeout_ms = HEARD_WITHIN_MS + min(HEARD_PER_PEER_MS * len(engine.peers), HEARD_PER_PEER_MOST_MS)
+    unheard, unreached, detector = set(), set(), engine.liveness
     for peer in engine.peers.values():
-        if peer.contested or peer.guest or liveness.opinion(peer.name) is Opinion.OFFLINE:
+        if peer.contested or peer.guest or detector.opinion(peer.name) is Opinion.OFFLINE:
             continue
-        age = liveness.direct_age_ms(peer.name, now_ms)
-        if age is None or age > patience:
+        age = detector.direct_age_ms(peer.name, now_ms)
+        if age is None or age > timeout_ms:
             unheard.add(peer.name)
         if not peer.up:
             unreached.add(peer.name)
@@ -53,29 +55,31 @@ def look(engine: Engine, now_ms: int) -> Reach:
 
 
 class Steady:
-    """What two observations in a row have found; so a connection that is just being made does not show."""
+    """A filter that accepts a change after two consecutive observations, which hides connections that are being established."""
 
     def __init__(self) -> None:
         self._last = Reach()
         self.reach = Reach()
 
-    def observe(self, found: Reach) -> Reach:
-        """Take what was found now; returns what holds."""
-        if found == self._last == self.reach:
+    def observe(self, observed: Reach) -> Reach:
+        """Record an observation and return the filtered connectivity."""
+        if observed == self._last == self.reach:
             return self.reach
-        self.reach = Reach(*(now & last | (now | last) & held for now, last, held in zip(found, self._last, self.reach, strict=True)))
-        self._last = found
+        self.reach = Reach(
+            *(now & last | (now | last) & current for now, last, current in zip(observed, self._last, self.reach, strict=True))
+        )
+        self._last = observed
         return self.reach
 
 
 def reach_cell(reach: Reach, wall: float) -> Cell:
-    """How it is told to other nodes."""
+    """Return the cell that reports this node's connectivity to its peers."""
     detail = _Told(sorted(reach.unheard)[:MOST_NAMES], sorted(reach.unreached)[:MOST_NAMES])
     return Cell(GOSSIP_REACH, REACH_ID, "degraded" if detail != _Told() else "healthy", (), detail.told(), {}, wall)
 
 
 def read_reach(cell: CellView | None) -> Reach | None:
-    """What another node has told; None if it has not."""
+    """Decode a node's connectivity cell. Return None if the node has not reported one."""
     if cell is None:
         return None
     detail = cell.read(_Told)
@@ -83,9 +87,10 @@ def read_reach(cell: CellView | None) -> Reach | None:
 
 
 def matrix(names: Iterable[str], told: Mapping[str, Reach | None], offline: frozenset[str]) -> dict[str, dict[str, str]]:
-    """How each node sees each: `self`, `ok` (nothing else was reported), `unheard`, `unreached`, `cut` (both), or `offline`.
+    """Return the state of the link from each node to each other node.
 
-    `unknown` stands where the node itself has not told.
+    The states are `self`, `ok` (no problem reported), `unheard`, `unreached`, `cut` (both), `offline`, and `unknown` if the
+    observing node has not reported.
     """
     members = list(names)
     return {a: {b: _sees(a, b, told.get(a), offline) for b in members} for a in members}
@@ -104,42 +109,45 @@ def _sees(a: str, b: str, reach: Reach | None, offline: frozenset[str]) -> str:
 
 
 def one_way(told: Mapping[str, Reach | None]) -> list[tuple[str, str]]:
-    """Pairs `(a, b)` of which a hears b, and nothing passes from a to b; both have to have told."""
+    """Return the pairs `(a, b)` where traffic passes from b to a, but not from a to b. Both nodes must have reported."""
     broken = _broken(told)
     return sorted((a, b) for a, b in broken if (b, a) not in broken)
 
 
 def cut(told: Mapping[str, Reach | None]) -> list[tuple[str, str]]:
-    """Pairs between which nothing passes either way, while others hear both."""
+    """Return the pairs of nodes that cannot communicate in either direction, although others can reach both."""
     broken = _broken(told)
     return sorted((a, b) for a, b in broken if a < b and (b, a) in broken)
 
 
 def _broken(told: Mapping[str, Reach | None]) -> set[tuple[str, str]]:
-    """Pairs `(a, b)` such that nothing passes from a to b: by b, who does not hear a, or at once by a, whose connection does not stand."""
-    known = {name: reach for name, reach in told.items() if reach is not None}
-    unheard = {(a, b) for b, reach in known.items() for a in reach.unheard if a in known}
-    return unheard | {(a, b) for a, reach in known.items() for b in reach.unreached if b in known}
+    """Return the pairs `(a, b)` where no traffic passes from a to b.
+
+    Either b reports that it receives nothing, or a reports that its connection is down, which it notices immediately.
+    """
+    reported = {name: reach for name, reach in told.items() if reach is not None}
+    unheard = {(a, b) for b, reach in reported.items() for a in reach.unheard if a in reported}
+    return unheard | {(a, b) for a, reach in reported.items() for b in reach.unreached if b in reported}
 
 
 def in_words(told: Mapping[str, Reach | None]) -> list[str]:
-    """One line for each pair that something is wrong with."""
+    """Return one line of text for each pair of nodes with a broken link."""
     lines = []
     for a, b in one_way(told):
-        heard = told[b]
-        silent = heard is not None and a in heard.unheard
+        report_b = told[b]
+        silent = report_b is not None and a in report_b.unheard
         lines.append(f"{a} hears {b}, {b} does not hear {a}" if silent else f"{a} cannot connect to {b}, but hears it")
     for a, b in cut(told):
-        one, other = told[a], told[b]
-        silent = one is not None and other is not None and b in one.unheard and a in other.unheard
+        report_a, other = told[a], told[b]
+        silent = report_a is not None and other is not None and b in report_a.unheard and a in other.unheard
         lines.append(f"{a} and {b} do not hear each other" if silent else f"{a} and {b} do not reach each other")
     return lines
 
 
 def reach_document(nodes: Mapping[str, Mapping[str, Any]], told: Mapping[str, Reach | None]) -> dict[str, Any]:
-    """The answer to who sees whom. `nodes` says of each node its `state` and `age_seconds`."""
+    """Return the API document for the connectivity matrix. `nodes` contains each node's `state` and `age_seconds`."""
     offline = frozenset(name for name, node in nodes.items() if node["state"] == "offline")
-    sees = matrix(nodes, told, offline)
+    links = matrix(nodes, told, offline)
     return {
         "nodes": [
             {
@@ -147,7 +155,7 @@ def reach_document(nodes: Mapping[str, Mapping[str, Any]], told: Mapping[str, Re
                 **node,
                 "unheard": sorted(reach.unheard) if (reach := told.get(name)) is not None else None,
                 "unreached": sorted(reach.unreached) if reach is not None else None,
-                "sees": sees[name],
+                "sees": links[name],
             }
             for name, node in nodes.items()
         ],

@@ -1,4 +1,4 @@
-"""The names of LUNs as this node knows them now: see `apply.config.lun_names`."""
+"""Construction of the LUN name resolver (`apply.config.lun_names`) from the cluster view."""
 
 from agent.view.cluster_view import Picture
 from agent.view.reported_cells import Told
@@ -12,7 +12,7 @@ _NOT_SEEN = frozenset({"missing", "absent"})
 
 
 def lun_names(picture: Picture, document: Document | None = None) -> LunNames:
-    """The names of this moment, or of one in which this is the document."""
+    """Return the resolver for the current configuration, or for `document` if it is given."""
     config = picture.config
     aliases = {lun.alias: wwid for wwid, lun in config.model.luns.items() if lun.alias} if document is None else {}
     return LunNames(
@@ -21,14 +21,14 @@ def lun_names(picture: Picture, document: Document | None = None) -> LunNames:
 
 
 def seen_luns(picture: Told) -> frozenset[str]:
-    """The WWIDs of which a node has a map, or paths."""
+    """Return the WWIDs for which any node has a map or paths."""
     nodes = picture.node_names()
     maps = {wwid for node in nodes for wwid, cell in picture.cells_of(node, MULTIPATH_MAP).items() if cell.state not in _NOT_SEEN}
     return frozenset(maps.union(lun.wwid for node in nodes for lun in picture.visible_luns(node)))
 
 
 def _hosts(picture: Picture) -> HostNames:
-    """What each node calls its devices: this one now, the others as they told it last."""
+    """Return each node's device names: the current ones for this node, and the last reported ones for its peers."""
     others = {node: _told_by(picture, node) for node in picture.node_names() if node != picture.own_name}
     return others | {picture.own_name: picture.device_names()}
 

@@ -1,4 +1,4 @@
-"""Proxmox VE's storages as nodes tell of them: who should have each, and the LUNs under it."""
+"""The Proxmox VE storages that nodes report: which nodes should have each storage, and which LUNs back it."""
 
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -10,7 +10,7 @@ from store.health.streams import HealthStream
 
 
 class ProxmoxTold:
-    """What each node told last, also one that is not heard any more: a node that is down should have its storages all the same."""
+    """The latest report of each node. Unreachable nodes are included, because a node that is down still needs its storages."""
 
     def __init__(self) -> None:
         self._told = ToldCell((PROXMOX_STORAGES, "storages"), lambda cell: cell.read(ProxmoxStorages).storages)
@@ -19,29 +19,29 @@ class ProxmoxTold:
     @property
     def storages(self) -> Mapping[str, str]:
         """The type of each storage, by its row id."""
-        return {name: found.type for told in self._told.by_node.values() for name, found in told.items()}
+        return {name: storage.type for storages in self._told.by_node.values() for name, storage in storages.items()}
 
     def nodes_of(self, name: str) -> dict[str, Sequence[str]]:
-        """The nodes that should have a storage, each with the LUNs on which it has it."""
-        return {node: told[name].luns for node, told in self._told.by_node.items() if name in told}
+        """Return the nodes that should have a storage, each with the LUNs that back the storage there."""
+        return {node: storages[name].luns for node, storages in self._told.by_node.items() if name in storages}
 
-    def look(self, streams: Mapping[str, HealthStream], moved: Iterable[str] | None = None) -> bool:
-        """As `ToldCell.look`."""
-        if not self._told.look(streams, moved):
+    def look(self, streams: Mapping[str, HealthStream], changed_nodes: Iterable[str] | None = None) -> bool:
+        """Reread the reports and return whether any changed. See `CellIndex.update`."""
+        if not self._told.look(streams, changed_nodes):
             return False
         users: dict[str, dict[Consumer, ProxmoxNodes]] = {}
-        for node, found in self._told.by_node.items():
-            for name, storage in found.items():
+        for node, storages in self._told.by_node.items():
+            for name, storage in storages.items():
                 consumer = Consumer(name, storage.type, "")
                 for wwid in storage.luns:
-                    on = users.setdefault(wwid, {})
-                    on[consumer] = _with(on.get(consumer), node, storage.nodes)
+                    consumers = users.setdefault(wwid, {})
+                    consumers[consumer] = _with(consumers.get(consumer), node, storage.nodes)
         self.users = users
         return True
 
 
 def _with(known: ProxmoxNodes | None, node: str, named: Sequence[str] | None) -> ProxmoxNodes:
-    """With one more node that tells of the storage. Where nodes tell different names, all count."""
+    """Add a node that reports the storage. If nodes report different node lists, use their union."""
     before = known or ProxmoxNodes(named=frozenset())
-    both = None if named is None or before.named is None else before.named.union(named)
-    return ProxmoxNodes(before.telling | {node}, both)
+    merged = None if named is None or before.named is None else before.named.union(named)
+    return ProxmoxNodes(before.telling | {node}, merged)

@@ -1,4 +1,4 @@
-"""What nodes told last, cell by cell: as it is now, or as it was at one moment for who reads it beside the event loop."""
+"""Read access to the cells that nodes last reported, either live or as a snapshot for worker threads."""
 
 from collections.abc import Iterator, Mapping
 from typing import Protocol
@@ -13,31 +13,31 @@ class Told(Protocol):
     """The cells of all nodes."""
 
     multipathd: Live | None
-    """What this node's own daemon said when apply asked it last."""
+    """The snapshot of the local multipathd from the last apply."""
 
     def node_names(self) -> list[str]:
-        """The members that are shown, by name."""
+        """Return the sorted names of the members that are shown."""
 
     def entries(self, node: str) -> Mapping[tuple[str, str], Held]:
-        """The node's cells as they came, those that are gone too."""
+        """Return the node's stream entries as received, including those marked absent."""
 
     def cell(self, node: str, kind: str, name: str) -> CellView | None:
-        """What the node itself said last of one resource."""
+        """Return the node's last reported cell for one resource."""
         entry = self.entries(node).get((kind, name))
         return entry.cell if entry is not None and entry.cell.state != "absent" else None
 
     def cells_of(self, node: str, kind: str) -> dict[str, CellView]:
-        """All that the node said last of one kind, by id."""
+        """Return the node's last reported cells of one kind, by id."""
         cells = (entry.cell for entry in self.entries(node).values())
         return {cell.id: cell for cell in cells if cell.kind == kind and cell.state != "absent"}
 
     def node_facts(self, node: str) -> NodeFacts:
-        """What the node tells of itself."""
+        """Return the facts that the node reports about itself."""
         cell = self.cell(node, NODE_FACTS, "node")
         return cell.read(NodeFacts) if cell is not None else NodeFacts()
 
     def visible_luns(self, node: str) -> Iterator[VisibleLun]:
-        """The LUNs that the node sees and that nobody configured."""
+        """Yield the unconfigured LUNs that the node sees."""
         yield from self.node_facts(node).visible
         number = 1
         while (cell := self.cell(node, VISIBLE_LUNS, str(number))) is not None:
@@ -46,7 +46,7 @@ class Told(Protocol):
 
 
 class Moment(Told):
-    """What they had told at one moment. Neither cells nor a node's whole map are ever changed, so they need not be copied."""
+    """A snapshot of all reported cells. Cells and entry maps are immutable, so they are not copied."""
 
     def __init__(self, now: Told) -> None:
         self.multipathd = now.multipathd

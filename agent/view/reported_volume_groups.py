@@ -1,4 +1,4 @@
-"""Which volume groups nodes found on which LUNs, as their cells tell: from them it is inferred who needs a LUN that no storage names."""
+"""The volume groups that nodes report on each LUN. They determine which nodes need a LUN that no storage refers to."""
 
 from collections.abc import Iterable, Mapping
 
@@ -9,24 +9,24 @@ from store.health.streams import HealthStream
 
 
 class InferredGroups:
-    """What each node told last; of a node that is not heard any more too, for what is written on a disk does not go with it."""
+    """The union of all nodes' latest reports. Unreachable nodes are included, because the data on a LUN outlives them."""
 
     def __init__(self) -> None:
         self._told = ToldCell((STORAGE_GROUPS, "groups"), _read)
         self.groups: Mapping[str, frozenset[str]] = {}
         """The names of the groups by WWID."""
 
-    def look(self, streams: Mapping[str, HealthStream], moved: Iterable[str] | None = None) -> bool:
-        """As `ToldCell.look`."""
-        if not self._told.look(streams, moved):
+    def look(self, streams: Mapping[str, HealthStream], changed_nodes: Iterable[str] | None = None) -> bool:
+        """Reread the reports and return whether the groups changed. See `CellIndex.update`."""
+        if not self._told.look(streams, changed_nodes):
             return False
-        found: dict[str, set[str]] = {}
+        names_by_wwid: dict[str, set[str]] = {}
         for groups in self._told.by_node.values():
             for wwid, names in groups.items():
-                found.setdefault(wwid, set()).update(names)
-        result = {wwid: frozenset(names) for wwid, names in found.items()}
-        other, self.groups = result != self.groups, result
-        return other
+                names_by_wwid.setdefault(wwid, set()).update(names)
+        result = {wwid: frozenset(names) for wwid, names in names_by_wwid.items()}
+        changed, self.groups = result != self.groups, result
+        return changed
 
 
 def _read(cell: CellView) -> dict[str, frozenset[str]]:

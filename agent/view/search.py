@@ -1,4 +1,7 @@
-"""Which LUNs a text may mean, and why. `apply.config.lun_names` gives the one that a command acts on; this gives all, also by parts."""
+"""Search for LUNs by name, WWID, former name, device, serial number or port.
+
+`apply.config.lun_names` resolves a name to the one LUN that a command acts on. This module returns all matches, including partial ones.
+"""
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
@@ -25,11 +28,11 @@ _DEVICE = re.compile(r"(sd[a-z]+)\d*|dm-\d+|nvme[\dcn]+")
 _NUMBER = re.compile(r"(?:0x|naa\.|eui\.)?([0-9a-f]+(?:[:\- ][0-9a-f]+)*)")
 _ADDRESS = re.compile(r"\d+(?:\.\d+){3}")
 _LEAST = 4
-"""Fewer characters are part of nearly every serial number and port."""
+"""The minimum length of a substring query. Shorter ones match almost every serial number and port."""
 
 
 class Hit(msgspec.Struct):
-    """A LUN that fits `by` its name, port or the like, which reads `text`; on these `nodes` if hosts tell it."""
+    """A matching LUN. `by` is the attribute that matched, `text` its value, and `nodes` the nodes that report that value."""
 
     wwid: str
     alias: str | None
@@ -40,18 +43,18 @@ class Hit(msgspec.Struct):
 
 
 class _Sought:
-    """A text in the forms in which it is compared."""
+    """A search text, normalized into the forms that are compared."""
 
     def __init__(self, text: str) -> None:
         self.word = PARTITION.sub("", _DIRECTORY.sub("", clean(text).lower()))
-        meant = meaning(text)
-        self.wwids, self.misread = meant.wwids, meant.instead
+        parsed = meaning(text)
+        self.wwids, self.misread = parsed.wwids, parsed.instead
         number, device = _NUMBER.fullmatch(self.word), _DEVICE.fullmatch(self.word)
         digits = re.sub(r"[:\- ]", "", number[1]) if number else ""
-        # Where a name like `db-01` is all digits by chance, it is short.
+        # Names such as `db-01` are hexadecimal by accident, but they are short.
         parts = [self.word, *([digits] if len(digits) >= 2 * _LEAST else [])] if len(self.word) >= _LEAST else []
         if len(self.word) >= 2 * _LEAST:
-            parts.append(text.encode().hex())  # NetApp's WWIDs hold the letters of the serial number
+            parts.append(text.encode().hex())  # NetApp's WWIDs contain the hex-encoded serial number
         self._parts = re.compile(rf"(?<!\d){re.escape(self.word)}(?!\d)" if _ADDRESS.fullmatch(self.word) else _any_of(parts))
         self.devices = {self.word, device[1] or self.word} if device else set()
         self.within: Callable[[str], bool] = cache(lambda whole: self._parts.search(whole.lower()) is not None)
@@ -62,14 +65,15 @@ def _any_of(parts: Collection[str]) -> str:
 
 
 def search(text: str, document: Document, former: Mapping[str, Collection[str]], told: Told) -> list[Hit]:
-    """The LUNs that fit, whole names first; or the one that is a slip of the finger away. `former` are earlier names by WWID.
+    """Return the matching LUNs, exact matches first. If none match, return the closest one, assuming a typo.
 
-    A node's name beside the text (`sdb n2`) says whose devices and ports are meant. May read every cell: not for the event loop.
+    `former` contains earlier names by WWID. A node name in the text (`sdb n2`) restricts devices and ports to that node. This
+    function may read every cell, so call it in a worker thread.
     """
     words, members = text.split(), told.node_names()
     nodes = [node for node in members if node in words] if len(words) > 1 else []
-    sought = _Sought(" ".join(word for word in words if word not in nodes))
-    if not sought.word:
+    query = _Sought(" ".join(word for word in words if word not in nodes))
+    if not query.word:
         return []
     aliases = {key.removeprefix(WWID_PREFIX): options.get("alias") for key, options in document.items() if key.startswith(WWID_PREFIX)}
     wwids = {*aliases, *former}
@@ -77,28 +81,28 @@ def search(text: str, document: Document, former: Mapping[str, Collection[str]],
         wwids.update(told.cells_of(node, MULTIPATH_MAP), told.cells_of(node, NVME_SUBSYSTEM), (lun.wwid for lun in told.visible_luns(node)))
     hits: dict[str, Hit] = {}
 
-    def hit(wwid: str, by: By, said: str) -> Hit:
-        return hits.setdefault(wwid, Hit(wwid, aliases.get(wwid), wwid in aliases, by, said))
+    def hit(wwid: str, by: By, matched: str) -> Hit:
+        return hits.setdefault(wwid, Hit(wwid, aliases.get(wwid), wwid in aliases, by, matched))
 
     names: list[tuple[str, By, str]] = [(wwid, "name", alias) for wwid, alias in aliases.items() if alias]
     names += [(wwid, "former", name) for wwid, earlier in former.items() for name in sorted(earlier, key=len)]
     for wwid, by, name in names:
-        if sought.word in name.lower():
+        if query.word in name.lower():
             hit(wwid, by, name)
-    is_name = bool(hits) and not sought.devices
+    is_name = bool(hits) and not query.devices
     for wwid in wwids:
-        if wwid in sought.wwids or sought.within(wwid):
+        if wwid in query.wwids or query.within(wwid):
             hit(wwid, "wwid", wwid)
     for node in () if is_name else nodes or members:
-        for wwid, by, said in _on_node(sought, told, node):
-            if (found := hit(wwid, by, said)).text == said and found.by == by:
-                found.nodes.append(node)
+        for wwid, by, matched in _on_node(query, told, node):
+            if (result := hit(wwid, by, matched)).text == matched and result.by == by:
+                result.nodes.append(node)
     if not hits:
-        known = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
-        misread = next((wwid for wwid in sought.misread if wwid in wwids), None)
-        if near := misread or WwidDigits(wwids).contained_in(sought.word) or nearest(sought.word, known):
-            hit(known[near], "near", near)
-    return sorted(hits.values(), key=lambda each: (each.text.lower() != sought.word, each.alias or each.text, each.wwid))
+        candidates = {wwid: wwid for wwid in wwids} | {name: wwid for wwid, _, name in reversed(names)}
+        misread = next((wwid for wwid in query.misread if wwid in wwids), None)
+        if near := misread or WwidDigits(wwids).contained_in(query.word) or nearest(query.word, candidates):
+            hit(candidates[near], "near", near)
+    return sorted(hits.values(), key=lambda item: (item.text.lower() != query.word, item.alias or item.text, item.wwid))
 
 
 def _on_node(sought: _Sought, told: Told, node: str) -> Iterator[tuple[str, By, str]]:
@@ -106,8 +110,8 @@ def _on_node(sought: _Sought, told: Told, node: str) -> Iterator[tuple[str, By, 
         yield from ((lun.wwid, "device", name) for name in (lun.devs or "").split() if name in sought.devices)
     for kind in WITH_PATHS:
         for wwid, cell in told.cells_of(node, kind).items():
-            if found := next(_in_cell(sought, cell), None):
-                yield wwid, *found
+            if match := next(_in_cell(sought, cell), None):
+                yield wwid, *match
 
 
 def _in_cell(sought: _Sought, cell: CellView) -> Iterator[tuple[By, str]]:
@@ -122,7 +126,11 @@ def _in_cell(sought: _Sought, cell: CellView) -> Iterator[tuple[By, str]]:
     if cell.kind == NVME_SUBSYSTEM:
         subsystem = cell.read(SubsystemDetail)
         serials = (subsystem.serial,)
-        yield from (("wwid", each.wwid) for each in subsystem.namespaces or () if each.wwid in sought.wwids or sought.within(each.wwid))
+        yield from (
+            ("wwid", namespace.wwid)
+            for namespace in subsystem.namespaces or ()
+            if namespace.wwid in sought.wwids or sought.within(namespace.wwid)
+        )
     yield from (("serial", serial) for serial in serials if sought.within(serial))
     for path in filter(sought.within, (*(path.id for path in detail.path_list), *detail.missing_paths)):
         yield "port", next(filter(sought.within, path.partition(":")[2].split(">")), path)

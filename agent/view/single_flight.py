@@ -1,4 +1,4 @@
-"""A large answer that many ask for at once: it is made once for them, and handed out so that other work has room."""
+"""Request coalescing (single-flight) for large responses, with pacing so that other work is not starved."""
 
 import asyncio
 import time
@@ -6,14 +6,18 @@ from collections.abc import Awaitable, Callable, Iterable
 from io import BytesIO
 
 BYTES_PER_SECOND = 100e6
-"""How fast those who wait behind another are served: copying that much takes about a tenth of a processor."""
+"""The rate at which queued requests are served. Copying at this rate takes about a tenth of a CPU."""
 SHARED_SECONDS = 0.5
-"""How long one answer is handed out: the ages in it stand still."""
+"""How long one response may be reused. The ages that it contains do not advance meanwhile."""
 BYTES_A_TURN = 1024 * 1024
 
 
 class SharedAnswer:
-    """Nobody gets an answer that was made before they asked. Who asks alone does not wait, and nothing is kept for later."""
+    """Builder of one response for all concurrent requests.
+
+    A request never gets a response that was started before it arrived. A lone request does not wait, and nothing is cached after
+    the last request ends.
+    """
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -22,19 +26,19 @@ class SharedAnswer:
         self._body = b""
         self._begun = 0
         self._number = 0
-        """How many answers were begun, and which of them is held."""
+        """The sequence numbers of the last build that was started, and of the build that produced `_body`."""
         self._made_at = 0.0
 
-    async def get(self, make: Callable[[], Awaitable[bytes]]) -> bytes:
-        """The answer. `make()` gives one as of some moment after it was called."""
-        too_old = self._begun
+    async def get(self, build: Callable[[], Awaitable[bytes]]) -> bytes:
+        """Return the response. `build()` must return the state as of some moment after it was called."""
+        last_stale_build = self._begun
         self._asking += 1
         try:
             async with self._turn:
-                await asyncio.sleep(len(self._body) / BYTES_PER_SECOND)  # also lets in who asked in the same turn of the loop
-                if self._number <= too_old or self._clock() - self._made_at > SHARED_SECONDS:
+                await asyncio.sleep(len(self._body) / BYTES_PER_SECOND)  # also admits requests from the same loop iteration
+                if self._number <= last_stale_build or self._clock() - self._made_at > SHARED_SECONDS:
                     self._begun += 1
-                    self._body = await make()
+                    self._body = await build()
                     self._number, self._made_at = self._begun, self._clock()
                 return self._body
         finally:
@@ -44,18 +48,19 @@ class SharedAnswer:
 
 
 async def joined(head: bytes, items: Iterable[bytes], tail: bytes) -> bytes:
-    """The items of a JSON array between what stands before and behind them; the event loop has a turn after each megabyte.
+    """Join the items of a JSON array between `head` and `tail`, yielding to the event loop after each megabyte.
 
-    They are gathered in one buffer: with a second one of megabytes malloc gives both back to the system, and new pages cost more than all.
+    A single buffer is used. With a second large buffer, malloc returns both to the system, and faulting in new pages costs more
+    than all other work.
     """
     buffer, comma = BytesIO(), b""
-    turn = buffer.write(head)
+    written = buffer.write(head)
     for item in items:
         buffer.write(comma)
-        turn += buffer.write(item)
+        written += buffer.write(item)
         comma = b","
-        if turn >= BYTES_A_TURN:
-            turn = 0
+        if written >= BYTES_A_TURN:
+            written = 0
             await asyncio.sleep(0)
     buffer.write(tail)
     return buffer.getvalue()

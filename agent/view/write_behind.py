@@ -1,4 +1,4 @@
-"""Writing down in the background, and once more at the end."""
+"""A context manager that runs a background writer and flushes once more on exit."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager, suppress
 
 
 @asynccontextmanager
-async def saving(forever: Coroutine[None, None, None], last: Callable[[], Awaitable[None]], *, name: str) -> AsyncIterator[None]:
-    """`forever` runs beside the block, as the task `name`. `last` is called only when that task has ended."""
-    writing = asyncio.create_task(forever, name=name)
+async def saving(writer: Coroutine[None, None, None], last: Callable[[], Awaitable[None]], *, name: str) -> AsyncIterator[None]:
+    """Run `writer` as the task `name` during the block. On exit, cancel and await that task, and then call `final_flush`."""
+    task = asyncio.create_task(writer, name=name)
     try:
         yield
     finally:
-        writing.cancel()
+        task.cancel()
         with suppress(asyncio.CancelledError):
-            await writing
+            await task
         await last()

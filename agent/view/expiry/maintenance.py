@@ -1,6 +1,7 @@
-"""Nodes in maintenance: seen as before, and counted nowhere. Kept as `ack/maintenance/<name>`, which editors may write.
+"""Maintenance windows. A node in maintenance is still shown, but does not count in any roll-up.
 
-Its times are by its author's clock; `agent.view.expiry.timers` says what they are on this node.
+A window is stored under `ack/maintenance/<name>`, which editors may write. Its times are by the author's clock.
+`agent.view.expiry.timers` converts them to local times.
 """
 
 from collections.abc import Iterable, Mapping
@@ -13,42 +14,42 @@ PREFIX = "ack/maintenance/"
 
 
 class Maintenance(NamedTuple):
-    """Why a node is in maintenance, since when and until when (unix seconds; None = until somebody ends it)."""
+    """A maintenance window. Times are in Unix seconds. If `expires` is None, it lasts until an admin ends it."""
 
     reason: str
     since: float
     expires: float | None
 
     def holds(self, now: float) -> bool:
-        """Whether it has not ended yet."""
+        """Return whether the window has not expired yet."""
         return self.expires is None or now < self.expires
 
     def json(self) -> dict[str, Any]:
-        """As users see it."""
+        """Return the form that the API shows."""
         return {"reason": self.reason, "since": iso(self.since), "expires": None if self.expires is None else iso(self.expires)}
 
 
 def maintenance_value(reason: str, since: float, expires: float | None) -> dict[str, str]:
-    """The options of the key."""
+    """Return the options to store under the maintenance key."""
     return {"reason": reason, "since": f"{since:.0f}", "expires": "" if expires is None else f"{expires:.0f}"}
 
 
 def maintenance_reason(name: str, *, on: bool) -> str:
-    """The reason of an edit that begins or ends it, if nobody gives one."""
+    """Return the default reason for an edit that starts or ends maintenance."""
     return f"maintenance of {name} {'begins' if on else 'ends'}"
 
 
 def read_maintenance(acks: Iterable[tuple[str, Options]]) -> Mapping[str, Maintenance]:
-    """All of it by node, ended or not, from the keys under `ack/`; one that makes no sense does not count."""
-    found = {}
+    """Return the windows in the `ack/` keys by node, including expired ones. Malformed entries are ignored."""
+    windows = {}
     for key, options in acks:
         if key.startswith(PREFIX):
             since, expires = read_seconds(options.get("since", "")), read_seconds(options.get("expires", ""))
             if since is not None and (expires is not None or not options.get("expires")):
-                found[key.removeprefix(PREFIX)] = Maintenance(options.get("reason", ""), since, expires)
-    return found
+                windows[key.removeprefix(PREFIX)] = Maintenance(options.get("reason", ""), since, expires)
+    return windows
 
 
 def read_seconds(text: str) -> float | None:
-    """A time as it is written in a key under `ack/`; None if the text is none."""
+    """Parse a timestamp from an `ack/` key. Return None if it is malformed."""
     return float(text) if text.isascii() and text.isdigit() and len(text) <= 12 else None

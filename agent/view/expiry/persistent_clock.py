@@ -1,6 +1,7 @@
-"""A node's own count of seconds, which nobody sets and which goes on over restarts and reboots.
+"""A monotonic clock that continues across restarts and reboots.
 
-Within one boot it follows CLOCK_BOOTTIME. How long the host was off only its wall clock can tell; if that went back, no time has passed.
+Within one boot it follows CLOCK_BOOTTIME. Only the wall clock can measure how long the host was off. If the wall clock went
+backwards, no time is counted.
 """
 
 import time
@@ -13,11 +14,11 @@ import msgspec
 from gossip.runner import boottime_ms
 
 STEP_SECONDS = 1.0
-"""A wall clock that moved by more against the steady one was set. Less is not followed, so that times which are shown stand still."""
+"""A larger jump of the wall clock means that it was set. Smaller drift is ignored, so that displayed times stay stable."""
 
 
 class Reading(msgspec.Struct, frozen=True):
-    """The host's clocks at one moment, in seconds. `boot` names the boot from which `steady` counts; empty if that is not known."""
+    """A reading of the host's clocks in seconds. `boot` is the boot ID that `steady` counts from, or empty if unknown."""
 
     boot: str
     steady: float
@@ -25,7 +26,7 @@ class Reading(msgspec.Struct, frozen=True):
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """The count at one moment, as it is stored."""
+    """The stored value of the persistent clock, with the reading of the host's clocks at that moment."""
 
     seconds: float
     at: Reading
@@ -40,12 +41,12 @@ def _boot_id() -> str:
 
 
 def read_clocks() -> Reading:
-    """This host's clocks now."""
+    """Read the host's clocks."""
     return Reading(_boot_id(), boottime_ms() / 1000, time.time())
 
 
 class OwnTime:
-    """The count, going on from the `last` mark if there is one."""
+    """A clock that resumes from the stored timestamp `last`, or starts at zero."""
 
     def __init__(self, clocks: Callable[[], Reading], last: Mark | None = None) -> None:
         self._clocks = clocks
@@ -57,12 +58,12 @@ class OwnTime:
         self._wall_at_zero = now.wall - seconds
 
     def mark(self) -> Mark:
-        """The count now."""
+        """Return the current timestamp."""
         now = self._clocks()
         return Mark(now.steady - self._steady_at_zero, now)
 
     def wall(self, seconds: float) -> float:
-        """A moment of the count as unix seconds, by the wall clock as it is set now."""
+        """Convert a value of this clock to Unix seconds, according to the current setting of the wall clock."""
         now = self.mark()
         if abs(now.at.wall - now.seconds - self._wall_at_zero) > STEP_SECONDS:
             self._wall_at_zero = now.at.wall - now.seconds

@@ -1,7 +1,11 @@
-"""When maintenance and acceptances end on this node: `expires` less `since` after it first had them, whatever their author's clock said.
+"""Local expiry timers for maintenance windows and acceptances.
 
-What a node finds in its database without a note, or is given when it begins with an empty one, may be months old. That does not begin
-anew: it counts from its `since`, or from now if that is still to come.
+A timer starts when this node first receives the entry, and runs for `expires` minus `since`. It therefore does not depend on the
+author's clock.
+
+An inherited entry may be months old, so its timer does not restart. It counts from `since`, or from now if `since` is in the
+future. An entry is inherited if it is in the database without a timer record, or if it arrives during the first sync of an empty
+database.
 """
 
 import asyncio
@@ -24,22 +28,22 @@ from store.kv import Records
 
 KIND = "terms"
 _MARK = "time"
-"""The record of the node's own time; all others are named by their key."""
+"""The name of the record that stores the persistent clock. All other records are named after their key."""
 MARK_SECONDS = 60.0
-"""How often the time is written down while a term runs, and how soon a write that failed is tried again."""
+"""How often the clock is saved while a timer runs. Also the retry delay after a failed write."""
 
 log = structlog.get_logger("terms")
 
 
 class Term(NamedTuple):
-    """From when until when something holds, in unix seconds."""
+    """A period of validity, in Unix seconds."""
 
     since: float
     expires: float
 
     @property
     def length(self) -> float:
-        """How many seconds it lasts."""
+        """The duration in seconds."""
         return self.expires - self.since
 
 
@@ -49,7 +53,7 @@ def _written(options: Options) -> Term | None:
 
 
 class Terms:
-    """The terms of everybody's maintenance and of this node's acceptances."""
+    """The timers of all nodes' maintenance windows and of this node's acceptances."""
 
     def __init__(self, engine: Engine, clocks: Callable[[], Reading] = read_clocks) -> None:
         self._engine = engine
@@ -57,33 +61,33 @@ class Terms:
         self._prefixes = (MAINTENANCE, f"ack/{engine.identity.name}/")
         self._time = OwnTime(clocks)
         self._began: dict[str, dict[Term, float]] = {}
-        """By key and term as written, in the node's own time. Not by edit: one that resolves a conflict begins nothing anew."""
+        """Start times on the persistent clock, by key and written period. Not by edit, so resolving a conflict restarts nothing."""
         self._inherits = False
-        """Whether what comes now is of unknown age."""
+        """Whether the entries that arrive now are of unknown age."""
         self._unsaved: set[str] = set()
         self._marked = 0.0
         self._wake = asyncio.Event()
 
     def here(self, key: str, options: Options) -> Term | None:
-        """The term of a key's value by this node's wall clock; None if the value tells no length."""
-        written = _written(options)
-        if written is None:
+        """Return the period of an entry by the local wall clock, or None if the entry has no duration."""
+        period = _written(options)
+        if period is None:
             return None
-        since = self._time.wall(self._beginning(key, written))
-        return Term(since, since + written.length)
+        since = self._time.wall(self._beginning(key, period))
+        return Term(since, since + period.length)
 
     def news(self, change: Publish) -> None:
-        """Take note of what came and went."""
+        """Start and remove timers for the changed keys."""
         self._look(change.keys)
         if change.settled:
             self._inherits = False
 
     @asynccontextmanager
     async def kept(self, records: Records) -> AsyncIterator[None]:
-        """Go on from what was written down, and write down what comes. To be entered before any news."""
+        """Load the stored timers and save changes in the background. Enter this before the first change is dispatched."""
         stored = await records.load(KIND)
         mark = stored.pop(_MARK, b"")
-        with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # notes that cannot be read are as none
+        with suppress(msgspec.MsgspecError, UnicodeDecodeError):  # unreadable records are treated as absent
             last = msgspec.msgpack.decode(mark, type=Mark)
             self._began = {key: dict(msgspec.msgpack.decode(data, type=list[tuple[Term, float]])) for key, data in stored.items()}
             self._time, self._marked = OwnTime(self._clocks, last), last.seconds
@@ -99,16 +103,16 @@ class Terms:
             if not key.startswith(self._prefixes):
                 continue
             written = (_written(sibling.value or {}) for sibling in self._engine.replica.fold.siblings(key))
-            began = {term: self._beginning(key, term) for term in written if term is not None}
-            if began != self._began.pop(key, {}):
+            starts = {period: self._beginning(key, period) for period in written if period is not None}
+            if starts != self._began.pop(key, {}):
                 self._unsaved.add(key)
                 self._wake.set()
-            if began:
-                self._began[key] = began
+            if starts:
+                self._began[key] = starts
 
     def _beginning(self, key: str, written: Term) -> float:
-        if (known := self._began.get(key, {}).get(written)) is not None:
-            return known
+        if (start := self._began.get(key, {}).get(written)) is not None:
+            return start
         now = self._time.mark()
         return now.seconds - (max(0.0, now.at.wall - written.since) if self._inherits else 0.0)
 
@@ -121,15 +125,15 @@ class Terms:
                     await self._wake.wait()
 
     async def _save(self, records: Records) -> None:
-        running = any(began + term.length > self._marked for terms in self._began.values() for term, began in terms.items())
+        running = any(start + period.length > self._marked for starts in self._began.values() for period, start in starts.items())
         if not self._unsaved and not running:
             return
-        saved, mark = {key: self._began.get(key) for key in self._unsaved}, self._time.mark()
-        put = {key: msgspec.msgpack.encode(list(terms.items())) for key, terms in saved.items() if terms}
+        saved, timestamp = {key: self._began.get(key) for key in self._unsaved}, self._time.mark()
+        put = {key: msgspec.msgpack.encode(list(starts.items())) for key, starts in saved.items() if starts}
         try:
-            await records.change(KIND, {**put, _MARK: msgspec.msgpack.encode(mark)}, saved.keys() - put.keys())
-        except PathmeshError as fault:
-            log.warning("terms not written", why=fault.message)
+            await records.change(KIND, {**put, _MARK: msgspec.msgpack.encode(timestamp)}, saved.keys() - put.keys())
+        except PathmeshError as error:
+            log.warning("terms not written", why=error.message)
             return
-        self._marked = mark.seconds
-        self._unsaved -= {key for key, terms in saved.items() if self._began.get(key) == terms}
+        self._marked = timestamp.seconds
+        self._unsaved -= {key for key, starts in saved.items() if self._began.get(key) == starts}

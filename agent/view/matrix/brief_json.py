@@ -1,7 +1,8 @@
-"""Rows of the matrix in brief: what a table of all LUNs on all nodes shows, some twenty bytes a cell instead of some four hundred. Pure.
+"""The compact JSON form of matrix rows, for tables of all LUNs on all nodes. A cell takes about 20 bytes instead of 400.
 
-A cell is a list: its state, the usable and the expected paths (null where that is not known), and, where there is anything to say, its
-reasons, what its node said last of a cell that is not known now (else null), and its flags, worst first.
+A cell is a list of: state, usable paths, expected paths, reasons, last known state, and flags (most severe first). Unknown path
+counts are null. The last known state is null unless the cell is currently unknown. Trailing empty items after the path counts are
+omitted.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,13 +17,13 @@ from store.health.cells import MULTIPATH_MAP, CellView
 from store.health.matrix import Row, ShownCell
 
 _COUNTED = 3
-"""A cell's state and counts, which are always told."""
+"""The number of leading items that are never omitted: the state and the two path counts."""
 _TOLD = ("alias", "vendor", "product", "size_bytes")
-"""What the nodes tell of the resource itself."""
+"""The attributes of the resource itself that are taken from the nodes' reports."""
 
 
 def brief_cell(shown: ShownCell) -> list[Any]:
-    """One cell in brief."""
+    """Return the compact form of a cell."""
     cell = shown.cell
     usable = expected = None
     last: str | None = None
@@ -32,8 +33,8 @@ def brief_cell(shown: ShownCell) -> list[Any]:
             detail = cell.read(MapDetail)
             usable, expected = detail.paths["usable"], detail.paths["expected"]
             flags = sorted(detail.flags, key=worst_first)
-        if (known := known_last(shown)) is not None:
-            last = known.state
+        if (last_known := known_last(shown)) is not None:
+            last = last_known.state
     brief: list[Any] = [shown.state.value, usable, expected, list(shown.reasons), last, flags]
     while len(brief) > _COUNTED and not brief[-1]:
         brief.pop()
@@ -41,7 +42,7 @@ def brief_cell(shown: ShownCell) -> list[Any]:
 
 
 def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
-    """What the configuration says of a LUN; nothing of other kinds."""
+    """Return the configured attributes of a LUN, or an empty dict for other kinds of row."""
     if kind != MULTIPATH_MAP:
         return {}
     lun, expected = config.model.luns.get(name), config.expected.get(name)
@@ -54,27 +55,30 @@ def configured(config: ConfigView, kind: str, name: str) -> dict[str, Any]:
 
 
 def brief_row(row: Row, config: Mapping[str, Any], since: Since) -> dict[str, Any]:
-    """One row in brief. `config` is what `configured` gave. With `since_before` the row reads so "since before" its `since`."""
-    told = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in WITH_PATHS else {}
+    """Return the compact form of a row. `config` is the result of `configured_fields`.
+
+    `since_before` means that the state began at some unknown time before `since`.
+    """
+    reported = _told(row.nodes[name].cell for name in sorted(row.nodes)) if row.kind in WITH_PATHS else {}
     return {
         "kind": row.kind,
         "id": row.id,
         "state": row.state.value,
         **since.json(),
-        **told,
+        **reported,
         **{name: value for name, value in config.items() if value is not None},
-        "cells": {node: brief_cell(shown) for node, shown in row.nodes.items()},
+        "cells": {node: brief_cell(effective) for node, effective in row.nodes.items()},
     }
 
 
 def _told(cells: Iterable[CellView | None]) -> dict[str, Any]:
-    """What nodes told of the resource itself: each thing as the first node told it that did. One node mostly told all of it."""
-    found: dict[str, Any] = dict.fromkeys(_TOLD)
+    """Return the resource's attributes, each from the first node that reports it. Usually one node reports all of them."""
+    fields: dict[str, Any] = dict.fromkeys(_TOLD)
     for cell in cells:
         if cell is not None:
             detail = cell.read(MapDetail)
             for name in _TOLD:
-                found[name] = found[name] or getattr(detail, name) or None
-            if found["vendor"] and found["size_bytes"]:
+                fields[name] = fields[name] or getattr(detail, name) or None
+            if fields["vendor"] and fields["size_bytes"]:
                 break
-    return found
+    return fields

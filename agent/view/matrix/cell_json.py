@@ -1,6 +1,7 @@
-"""Cells, rows and times as the JSON that users and scripts rely on.
+"""The public JSON form of cells, rows and timestamps.
 
-A cell's detail was written by another node, of another version or in bad faith: what has not the form that readers rely on is left out.
+A cell's detail comes from another node, which may run another version or be malicious. Values that do not have the expected form
+are omitted.
 """
 
 from collections.abc import Callable
@@ -21,29 +22,29 @@ from store.health.matrix import CellState, Row, ShownCell
 from store.replica.audit_user import plain_name
 
 _LAST_SECOND = 253_402_300_799
-"""The end of the year 9999, the last that this text form can say."""
+"""The end of the year 9999, the latest time that RFC 3339 can express."""
 
 
 @lru_cache(maxsize=4096)
 def iso(seconds: float) -> str:
-    """Wall time as RFC 3339 text in UTC, to the second; what another node's clock says beyond all time is cut to what can be said."""
-    told = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
-    return datetime.fromtimestamp(told, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    """Format a Unix time as RFC 3339 in UTC, to the second. Out-of-range values from a peer's clock are clamped."""
+    clamped = min(max(seconds, 0), _LAST_SECOND) if isfinite(seconds) else 0
+    return datetime.fromtimestamp(clamped, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 class Since(NamedTuple):
-    """Since when a row reads as it does (unix seconds). `before`: it was found so then, and its beginning was not seen."""
+    """The Unix time at which a row entered its state. If `before` is set, the row was already in that state when first observed."""
 
     at: float
     before: bool = False
 
     def json(self) -> dict[str, Any]:
-        """The members of a row that tell it."""
+        """Return the row's JSON fields for this time."""
         return {"since": iso(self.at), "since_before": self.before}
 
 
 def known_last(shown: ShownCell) -> LastKnown | None:
-    """How an unknown cell read last, whether its node is silent or only that node's multipathd."""
+    """Return the last known state of an unknown cell, whether the node or only its multipathd is unreachable."""
     cell = shown.cell
     if cell is None or shown.state is not CellState.UNKNOWN:
         return None
@@ -52,16 +53,21 @@ def known_last(shown: ShownCell) -> LastKnown | None:
 
 
 def failed_paths(detail: MapDetail) -> list[str]:
-    """The identities of a map's failed paths."""
+    """Return the identities of a map's failed paths."""
     return [path.id for path in detail.path_list if path.cls == PathClass.FAILED and path.id] if detail.paths["failed"] else []
 
 
-def acceptance_json(found: ToldAcceptance | None) -> dict[str, Any] | None:
-    """The acceptance that is in force on a cell's node: the edit that says so, who wrote it, why, until when (None = for ever)."""
-    if found is None or not found.id:
+def acceptance_json(acceptance: ToldAcceptance | None) -> dict[str, Any] | None:
+    """Return the acceptance in force on a cell's node: its edit, author, reason and expiry time (None for never)."""
+    if acceptance is None or not acceptance.id:
         return None
-    told = {"id": found.id, "by": found.by, "reason": found.reason, "expires": iso(found.expires) if found.expires > 0 else None}
-    return told | {"person": plain_name(found.person)} if found.person else told
+    document = {
+        "id": acceptance.id,
+        "by": acceptance.by,
+        "reason": acceptance.reason,
+        "expires": iso(acceptance.expires) if acceptance.expires > 0 else None,
+    }
+    return document | {"person": plain_name(acceptance.person)} if acceptance.person else document
 
 
 def paths_json(detail: MapDetail) -> dict[str, Any]:
@@ -77,7 +83,7 @@ def paths_json(detail: MapDetail) -> dict[str, Any]:
 
 
 def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
-    """One cell. `age_seconds` is the reporter's and is added by whoever shows it."""
+    """Return the JSON form of a cell. The caller adds `age_seconds`, which belongs to the reporting node."""
     cell = shown.cell
     document: dict[str, Any] = {"state": shown.state.value, "reasons": list(shown.reasons)}
     if cell is None:
@@ -102,18 +108,18 @@ def cell_json(shown: ShownCell, seq: int) -> dict[str, Any]:
         if cell.kind == NVME_SUBSYSTEM:
             document["acked"] = acceptance_json(cell.read(MapDetail).acked)
     document |= {"observed_at": iso(cell.observed_at), "seq": seq}
-    told_already = cell.state == CellState.UNKNOWN and "last" in document
-    if not told_already and (last := known_last(shown)) is not None:
+    has_last = cell.state == CellState.UNKNOWN and "last" in document
+    if not has_last and (last := known_last(shown)) is not None:
         document["last"] = {"state": last.state, "reasons": list(last.reasons)}
     return document
 
 
 def map_json(cell: Cell | None) -> dict[str, Any]:
-    """What a node told of one map beside its state: its device, and its path groups with their paths."""
+    """Return a map's device name and its path groups with their paths, as one node reported them."""
     measures = read(cell.measures if cell is not None else {}, MapMeasures)
     groups: dict[int, list[dict[str, Any]]] = {}
-    for path, told in listed_paths(cell.detail) if cell is not None else ():
-        groups.setdefault(path.group, []).append({"dev": measures.devs.get(path.id), **told})
+    for path, fields in listed_paths(cell.detail) if cell is not None else ():
+        groups.setdefault(path.group, []).append({"dev": measures.devs.get(path.id), **fields})
     return {
         "device": measures.sysfs or None,
         "path_groups": [{"group": number, "paths": paths} for number, paths in sorted(groups.items())],
@@ -121,17 +127,17 @@ def map_json(cell: Cell | None) -> dict[str, Any]:
 
 
 def row_json(row: Row, seq: Callable[[str, str, str], int]) -> dict[str, Any]:
-    """One row of the matrix."""
+    """Return the JSON form of a matrix row."""
     return {
         "kind": row.kind,
         "id": row.id,
         "state": row.state.value,
-        "nodes": {node: cell_json(shown, seq(node, row.kind, row.id)) for node, shown in row.nodes.items()},
+        "nodes": {node: cell_json(effective, seq(node, row.kind, row.id)) for node, effective in row.nodes.items()},
     }
 
 
 def lasting(seconds: float) -> str:
-    """A time in its largest unit of which there are two at least."""
+    """Format a duration in the largest unit that gives a value of at least two."""
     for size, unit in ((86400, "days"), (3600, "hours"), (60, "minutes")):
         if seconds >= 2 * size:
             return f"{seconds // size:.0f} {unit}"
@@ -142,7 +148,7 @@ _HANGING = frozenset({IO_HANGS, SUSPENDED})
 
 
 def faults(cell: Cell | CellView) -> frozenset[str] | None:
-    """The reasons and flags of a map, or those that it had when it was known last; None if it never was."""
+    """Return the reasons and flags of a map, or the last known ones if it is unknown. Return None if it was never known."""
     detail = cell.read(MapDetail)
     if cell.state != CellState.UNKNOWN:
         return frozenset((*cell.reasons, *detail.flags))
@@ -150,6 +156,6 @@ def faults(cell: Cell | CellView) -> frozenset[str] | None:
     return frozenset((*last.reasons, *last.flags)) if last is not UNSET and last.state else None
 
 
-def hanging(found: frozenset[str]) -> bool:
-    """Whether a map with these faults lets I/O hang: without paths it queues, or it is suspended."""
-    return not _HANGING.isdisjoint(found)
+def hanging(codes: frozenset[str]) -> bool:
+    """Return whether a map with these codes blocks I/O, because it is queueing without paths or is suspended."""
+    return not _HANGING.isdisjoint(codes)

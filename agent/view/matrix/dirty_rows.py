@@ -1,4 +1,4 @@
-"""What the rows of the matrix are made from, and which rows it touches when some of that has changed."""
+"""Change tracking for the inputs of the matrix, which determines the rows that must be rebuilt."""
 
 from collections.abc import Collection, Iterable, Mapping
 
@@ -20,7 +20,7 @@ _shown: ByKey[Lun, tuple[str | None, bool]] = ByKey(lambda lun: (lun.alias, lun.
 
 
 class Grounds:
-    """Cells and configuration as they were taken last. Each `take_…` says what is not as it was."""
+    """The most recently seen cells and configuration. Each `update_…` method reads the current inputs and returns what changed."""
 
     def __init__(self, told: Told, proxmox: ProxmoxTold) -> None:
         self._told = told
@@ -28,13 +28,13 @@ class Grounds:
         self._entries: dict[str, Mapping[Key, Held]] = {}
         self._applied: dict[str, str | None] = {}
         self._luns: tuple[Mapping[str, tuple[str | None, bool]], Mapping[str, ExpectedNodes]] = ({}, {})
-        """All that a row shows of the configuration, in any of its forms."""
+        """All parts of the configuration that any form of a row shows."""
         self.expectations: dict[str, dict[str, Expectation]] = {MULTIPATH_MAP: {}, MULTIPATH_APPLY: {}, STORAGE: {}}
         self.unsettled: frozenset[str] = frozenset()
-        """The nodes that have not applied the present configuration."""
+        """The nodes that have not applied the current configuration."""
 
     def take_cells(self, node: str) -> list[Key]:
-        """The node's cells that came, changed or went. An entry is never changed, so the same object is the same content."""
+        """Return the keys of the node's added, changed and removed cells. Entries are immutable, so identity implies equality."""
         before, now = self._entries.pop(node, {}), self._told.entries(node)
         if now:
             self._entries[node] = now
@@ -45,40 +45,40 @@ class Grounds:
         return changed_keys(before, now)
 
     def take_luns(self, config: ConfigView) -> list[Key]:
-        """The LUNs of which the configuration says something else."""
+        """Return the keys of the LUNs whose configuration changed."""
         expected, maps = config.expected, self.expectations[MULTIPATH_MAP]
-        (luns, expecting), self._luns = self._luns, (_shown(config.model.luns), expected)
-        changed = [(MULTIPATH_MAP, wwid) for wwid in differing(luns, self._luns[0]) | differing(expecting, expected)]
+        (previous_luns, previous_expected), self._luns = self._luns, (_shown(config.model.luns), expected)
+        changed = [(MULTIPATH_MAP, wwid) for wwid in differing(previous_luns, self._luns[0]) | differing(previous_expected, expected)]
         for _, wwid in changed:
             if (lun := config.model.luns.get(wwid)) is not None and lun.enabled:
-                found = expected[wwid]
-                maps[wwid] = Expectation(found.nodes, wanted=bool(found.nodes or found.consumers))
+                expected_nodes = expected[wwid]
+                maps[wwid] = Expectation(expected_nodes.nodes, wanted=bool(expected_nodes.nodes or expected_nodes.consumers))
             else:
                 maps.pop(wwid, None)
         return changed
 
     def take_others(self, config: ConfigView) -> list[Key]:
-        """The rows of other kinds that are expected elsewhere."""
+        """Return the keys of the apply and storage rows whose expected nodes changed."""
         now = {MULTIPATH_APPLY: {"config": Expectation(config.members, wanted=True)}, STORAGE: self._storages(config)}
-        changed = [(kind, name) for kind, found in now.items() for name in differing(self.expectations[kind], found)]
+        changed = [(kind, name) for kind, expectations in now.items() for name in differing(self.expectations[kind], expectations)]
         self.expectations.update(now)
         return changed
 
     def take_unsettled(self, config: ConfigView, nodes: Iterable[str]) -> Collection[str]:
-        """The nodes that have caught up with the configuration, or fallen behind it."""
+        """Return the nodes that have caught up with the configuration or have fallen behind it."""
         before, self.unsettled = self.unsettled, frozenset(node for node in nodes if self._applied.get(node) != config.apply_digest)
         return before ^ self.unsettled
 
     def keys(self) -> set[Key]:
-        """All of which there is a cell or an expectation."""
-        return {(kind, name) for kind, found in self.expectations.items() for name in found}.union(*self._entries.values())
+        """Return the keys of all rows that have a cell or an expectation."""
+        return {(kind, name) for kind, expectations in self.expectations.items() for name in expectations}.union(*self._entries.values())
 
     def _storages(self, config: ConfigView) -> dict[str, Expectation]:
-        """Each storage of which nodes tell anything, with those of them that should have it."""
-        found = {}
+        """Return an expectation for each reported storage, limited to the nodes that report it and should have it."""
+        expectations = {}
         for name, storage in config.model.storages.items():
-            if storage.enabled and (told := [n for n in config.members if self._told.cell(n, STORAGE, name) is not None]):
-                found[name] = Expectation(nodes_of(storage, config.model, config.members).intersection(told), wanted=True)
+            if storage.enabled and (reporting := [n for n in config.members if self._told.cell(n, STORAGE, name) is not None]):
+                expectations[name] = Expectation(nodes_of(storage, config.model, config.members).intersection(reporting), wanted=True)
         for name in self._proxmox.storages:
-            found[name] = Expectation(config.members.intersection(self._proxmox.nodes_of(name)), wanted=True)
-        return found
+            expectations[name] = Expectation(config.members.intersection(self._proxmox.nodes_of(name)), wanted=True)
+        return expectations

@@ -1,4 +1,4 @@
-"""Which rows of the matrix have changed since a version of it, so that whoever holds an older one asks for no more. Pure."""
+"""Per-row versions of the matrix, which let a client fetch only the rows that changed since its version."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -10,29 +10,29 @@ Key = tuple[str, str]
 
 
 class Changes(NamedTuple):
-    """What has changed: rows that came or changed, and rows that are no more."""
+    """The keys of the rows that were added or changed, and of those that were removed."""
 
     changed: frozenset[Key]
     gone: frozenset[Key]
 
 
 class RowVersions:
-    """The version at which each row was changed last. Versions only grow."""
+    """The version at which each row last changed. Versions only increase."""
 
     def __init__(self) -> None:
         self._changed: dict[Key, int] = {}
         self._gone: dict[Key, int] = {}
         self._floor = 0
-        """Up to here it is not known any more which rows are gone."""
+        """The version up to which removals have been forgotten."""
 
     def change(self, keys: Iterable[Key], version: int) -> None:
-        """These rows came or changed."""
+        """Record that these rows were added or changed."""
         for key in keys:
             self._gone.pop(key, None)
             self._changed[key] = version
 
     def remove(self, key: Key, version: int) -> None:
-        """This row is no more. Beyond the bound the oldest are forgotten."""
+        """Record that a row was removed. Above the limit, the oldest removal is forgotten."""
         self._changed.pop(key, None)
         self._gone.pop(key, None)
         self._gone[key] = version
@@ -41,7 +41,7 @@ class RowVersions:
             self._floor = self._gone.pop(oldest)
 
     def since(self, version: int) -> Changes | None:
-        """What has changed after this version; None if that is not known, so that the whole must be read."""
+        """Return the changes after `version`, or None if they are unknown and the client must read the whole matrix."""
         if version < self._floor:
             return None
         changed = frozenset(key for key, at in self._changed.items() if at > version)
