@@ -1,1 +1,1 @@
-"""The loops that look after this host."""
+"""The background loops that apply the configuration to this host and poll its health and storages."""

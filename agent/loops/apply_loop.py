@@ -1,4 +1,4 @@
-"""The loop that makes this host what the converged configuration says."""
+"""The reconciliation loop, which applies the replicated configuration to this host."""
 
 import asyncio
 import time
@@ -39,9 +39,9 @@ from store.replica.feature_level import LEVEL_KEY
 from store.section_config import apply_digest, config_digest, text_digest
 
 CHECK_SECONDS = 60.0
-"""How often a host that is in sync is read back, so that a change by hand is seen."""
+"""How often a host that is in sync is checked, to detect manual changes."""
 HELD_SECONDS = 10.0
-"""How often a host that may not be changed now looks whether it may."""
+"""How often a host whose changes are on hold checks whether the hold has ended."""
 AT_RISK_SECONDS = 5.0
 """How often an apply that waits for the sizes of a map checks them again."""
 _HOST = "host"
@@ -51,7 +51,7 @@ log = structlog.get_logger("host")
 
 
 class ApplyLoop:
-    """Applies when something moved, when the host may have been changed by hand, and again after a failure."""
+    """Loop that applies after each configuration change, periodically to detect drift, and with backoff after a failure."""
 
     def __init__(
         self,
@@ -61,13 +61,13 @@ class ApplyLoop:
         applied_clock: AppliedClock,
         picture: Picture,
         engine: Engine,
-        knowledge: Knowledge,
+        removal_gate: Knowledge,
         *,
         tools_version: Callable[[], Awaitable[Version | None]],
         host_files: Callable[[], Collection[str]] = tuple,
         retell: Callable[[ConfigView], None],
     ) -> None:
-        """`retell(config)` has the outcome told where the host is as it was; else a poll is asked for.
+        """Create the loop. `report_outcome(config)` publishes an outcome that left the host unchanged. Other outcomes trigger a poll.
 
         `host_files()` reads the multipath configuration files that Pathmesh does not manage. It is called in a worker thread.
         """
@@ -79,7 +79,7 @@ class ApplyLoop:
         self._sections = SectionsInEffect(records)
         self._picture = picture
         self._engine = engine
-        self._knowledge = knowledge
+        self._knowledge = removal_gate
         self._tools_version = tools_version
         self._host_files = host_files
         self._backoff = Backoff()
@@ -88,14 +88,14 @@ class ApplyLoop:
         self._may_harm = False
         """Whether the next apply was requested with `--force`."""
         self._purging = False
-        """Everything of ours is to go from this host, whatever the configuration says."""
+        """Whether everything that Pathmesh manages must be removed from this host, regardless of the configuration."""
         self._applied_clock: Mapping[str, int] = {}
         self._moved = True
-        """Whether the configuration moved since the clock that was last applied."""
+        """Whether the configuration changed since the last applied clock."""
         self._behind = False
 
     def news(self, change: Publish) -> None:
-        """Wake up when the configuration moved, or can be known no more."""
+        """Wake the loop if the configuration changed, or if this version's ability to interpret it changed."""
         behind, self._behind = self._behind, self._engine.config_behind
         if change.settled or any(is_config_key(key) or key in (OVERRIDES, LEVEL_KEY, CONFIRMED_KEY) for key in change.keys):
             self._state.apply.set()
@@ -104,7 +104,7 @@ class ApplyLoop:
             self._state.apply.set()
 
     def stopped(self) -> None:
-        """The loop has ended: nobody need wait for it any more."""
+        """Fail pending `apply_now` calls, because the loop has ended."""
         if self._applied is not None and not self._applied.done():
             self._applied.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
@@ -125,9 +125,10 @@ class ApplyLoop:
         return msgspec.structs.replace(told_outcome(self._state.outcome), applied_clock=UNSET).told()
 
     async def purge(self) -> dict[str, Any]:
-        """Take everything of ours from this host, for good; returns the outcome, as the apply cell will tell it.
+        """Permanently remove everything that Pathmesh manages from this host, and return the outcome in the form of the apply cell.
 
-        What is in use stays until it is free. UnavailableError `purge-failed` if the host refuses: then it is as it was.
+        Anything in use stays until it is released. Raises UnavailableError `purge-failed` if the removal fails, which leaves the
+        host unchanged.
         """
         await self._records.change(_HOST, {_PURGE: b"1"})
         self._purging = True
@@ -139,17 +140,20 @@ class ApplyLoop:
         return outcome
 
     async def keep(self) -> None:
-        """Take a purge back: the host gets what the configuration says."""
+        """Cancel a purge, so that the configuration is applied again."""
         await self._records.change(_HOST, {}, (_PURGE,))
         self._purging = False
         self._state.apply.set()
 
     async def preview(self) -> Preview:
-        """What an apply would do to this host now, beyond its files."""
+        """Return the effects that an apply would have on this host, apart from its files."""
         return await self._reconciler.preview(await self._desired(await self.wanted() or self._picture.config, told=False))
 
     async def wanted(self) -> ConfigView | None:
-        """The configuration, but what this host has of sections that fell and are not confirmed. None if it is not known what it has."""
+        """Return the configuration to apply, or None if the host's current sections are needed but unknown.
+
+        Sections with unconfirmed revocations keep the values that this host last applied.
+        """
         config, outcome = self._picture.config, self._state.outcome
         keys = self._engine.replica.unconfirmed_keys
         return await self._sections.kept(config, keys, outcome.applied if outcome else None) if keys and not self._purging else config
@@ -167,19 +171,19 @@ class ApplyLoop:
             wait = await self._apply_once()
 
     async def _debounce(self) -> None:
-        """Let further edits come in; meanwhile everybody sees that there is something to do.
+        """Wait for further edits, and report the apply as pending meanwhile.
 
-        Nothing is said in the first moment: then the edit itself is still on its way to others, and it goes first.
+        The report is delayed briefly, because replicating the edit itself has priority.
         """
-        whole = self._state.settings.debounce_ms / 1000
-        quiet = min(whole, QUIET_SECONDS)
+        total = self._state.settings.debounce_ms / 1000
+        quiet = min(total, QUIET_SECONDS)
         await asyncio.sleep(quiet)
         await self._picture.ready()
         config = self._picture.config
         if self._state.outcome is not None and self._state.outcome.desired != config.apply_digest:
             self._state.outcome = awaiting(self._state.outcome, config.apply_digest, time.time())
             self._retell(config)
-        await asyncio.sleep(whole - quiet)
+        await asyncio.sleep(total - quiet)
 
     async def _recover(self) -> None:
         try:
@@ -188,54 +192,60 @@ class ApplyLoop:
             self._applied_clock = told_clock(await self._in_effect.read())
             if self._state.outcome is not None:
                 self._state.outcome = msgspec.structs.replace(self._state.outcome, applied_clock=self._applied_clock)
-        except PathmeshError as fault:
-            log.error("an interrupted apply could not be settled", code=fault.code, why=fault.message)
+        except PathmeshError as error:
+            log.error("an interrupted apply could not be settled", code=error.code, why=error.message)
 
     async def _apply_once(self) -> float:
-        """One reconcile; returns the seconds until the next one is due by itself."""
+        """Reconcile once, and return the number of seconds until the next run is due."""
         config = self._picture.config
         force, self._force = self._force, False
         may_harm, self._may_harm = self._may_harm, False
-        moved, self._moved = self._moved, False
-        waiting = self._applied if force else None
+        changed, self._moved = self._moved, False
+        waiter = self._applied if force else None
         digest = config.apply_digest
         self._backoff = self._backoff.wanted(digest)
-        held = None if self._purging else self._knowledge.held()
+        hold_reason = None if self._purging else self._knowledge.held()
         try:
-            wanted = await self.wanted()
-            if wanted is None:
-                held = held or ApplyError(EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is")
-            config = wanted or config
-            outcome = self._unchanged(digest, held) if held is not None else await self._converge(config, force=force, may_harm=may_harm)
+            desired_config = await self.wanted()
+            if desired_config is None:
+                hold_reason = hold_reason or ApplyError(
+                    EDITS_FELL, "edits fell, and it is not known which of them this host has: it stays as it is"
+                )
+            config = desired_config or config
+            outcome = (
+                self._unchanged(digest, hold_reason)
+                if hold_reason is not None
+                else await self._converge(config, force=force, may_harm=may_harm)
+            )
             if (
-                held is None
+                hold_reason is None
                 and not self._purging
                 and (outcome.applied == config.apply_digest or outcome.state is ApplyState.NOT_APPLICABLE)
             ):
                 await self._sections.note(config)
-            if outcome.state is ApplyState.IN_SYNC and held is None and not self._purging:
+            if outcome.state is ApplyState.IN_SYNC and hold_reason is None and not self._purging:
                 await self._in_effect.reached(config.clock, lambda: self._picture.config.clock)
-        except Exception as fault:  # the host is not in our hands; its last good state stays, and the next try comes
-            log.error("apply failed", why=str(fault), exc_info=not isinstance(fault, PathmeshError))
-            outcome = self._failed(digest, fault)
+        except Exception as exc:  # the host can fail in any way: keep its last good state and retry later
+            log.error("apply failed", why=str(exc), exc_info=not isinstance(exc, PathmeshError))
+            outcome = self._failed(digest, exc)
         untouched = not force and not outcome.changed and self._picture.multipathd is self._reconciler.live
         self._picture.multipathd = self._reconciler.live
-        if held is not None or self._purging or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
-            self._moved |= moved
-        elif moved:  # else other edits alone moved the clock, which is no news of this host
+        if hold_reason is not None or self._purging or outcome.state not in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+            self._moved |= changed
+        elif changed:  # otherwise only unrelated edits advanced the clock, which is not worth reporting
             self._applied_clock = told_clock(config.clock)
         outcome = msgspec.structs.replace(outcome, applied_clock=self._applied_clock)
         self._state.awaited = self._reconciler.awaited
         self._tell(outcome, config if untouched else None)
-        if waiting is not None and not waiting.done():
-            waiting.set_result(None)
-        if held is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
+        if waiter is not None and not waiter.done():
+            waiter.set_result(None)
+        if hold_reason is not None or outcome.state in (ApplyState.IN_SYNC, ApplyState.NOT_APPLICABLE):
             self._backoff = self._backoff.succeeded(digest)
-            return CHECK_SECONDS if held is None else HELD_SECONDS
+            return CHECK_SECONDS if hold_reason is None else HELD_SECONDS
         if outcome.errors and all(error.code == MAP_AT_RISK for error in outcome.errors):
             return AT_RISK_SECONDS
         self._backoff = self._backoff.failed(digest)
-        waits = outcome.state is ApplyState.TEARDOWN  # nothing failed: something is in use, and may be no more at any time
+        waits = outcome.state is ApplyState.TEARDOWN  # not a failure: a device is in use and may be released at any time
         return min(self._backoff.seconds, CHECK_SECONDS) if waits else self._backoff.seconds
 
     async def _converge(self, config: ConfigView, *, force: bool, may_harm: bool) -> ApplyOutcome:
@@ -246,7 +256,7 @@ class ApplyLoop:
         return await self._reconciler.converge(desired, force=force)
 
     def _unchanged(self, digest: str, why: ApplyError) -> ApplyOutcome:
-        """The outcome when nothing is applied."""
+        """Return the outcome for an apply that is on hold."""
         before = self._state.outcome or ApplyOutcome(ApplyState.PENDING, digest, since=time.time())
         notes = carry_on([why], before.notes, time.time(), counted=False)
         if before.state is ApplyState.IN_SYNC and before.desired != digest:
@@ -260,7 +270,10 @@ class ApplyLoop:
         return msgspec.structs.replace(before, state=ApplyState.FAILED, desired=digest, errors=errors, changed=False)
 
     def _tell(self, outcome: ApplyOutcome, untouched: ConfigView | None) -> None:
-        """`untouched` is the configuration, if the daemon said what it said before and was told nothing."""
+        """Store, log and publish the outcome.
+
+        `untouched` is the configuration if multipathd's state is unchanged and no command was sent to it, and otherwise None.
+        """
         before = self._state.outcome
         self._state.outcome = outcome
         if before is None or (before.state, before.desired) != (outcome.state, outcome.desired):
@@ -268,17 +281,17 @@ class ApplyLoop:
         for note in outcome.notes:
             if note.code in (MAP_CHANGED, MAP_HARMED) and (before is None or note not in before.notes):
                 log.warning("side effect of an apply", code=note.code, why=note.message)
-        alike = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
-        if untouched is self._picture.config and alike:
+        same_problems = before is not None and (before.errors, before.differing) == (outcome.errors, outcome.differing)
+        if untouched is self._picture.config and same_problems:
             self._retell(untouched)
         else:
             self._state.poll.set()
 
     async def _desired(self, config: ConfigView, *, told: bool) -> Desired:
         if self._purging:
-            nothing = build({}, {})
+            empty_model = build({}, {})
             digest = apply_digest(config_digest({}), text_digest(""))
-            rendered = render(nothing, digest=digest, tools_version=None)
+            rendered = render(empty_model, digest=digest, tools_version=None)
             return Desired(
                 digest,
                 rendered,
@@ -286,40 +299,40 @@ class ApplyLoop:
                 may_remove=True,
                 empty=True,
                 needed=False,
-                rendering=lambda kept: render(nothing, digest=digest, tools_version=None, kept=kept),
+                rendering=lambda kept: render(empty_model, digest=digest, tools_version=None, kept=kept),
             )
         model = config.model
-        version, fault = None, None
+        version, version_error = None, None
         if not model.empty:
             try:
                 version = await self._tools_version()
             except MultipathdError as error:
-                fault = error.detached()
+                version_error = error.detached()
         host_files = await asyncio.to_thread(self._host_files)
-        for_host = partial(render, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
+        render_for_host = partial(render, model, digest=config.apply_digest, tools_version=version, host_files=host_files)
         return Desired(
             digest=config.apply_digest,
-            rendered=await asyncio.to_thread(for_host),
+            rendered=await asyncio.to_thread(render_for_host),
             allow_list=model.enabled,
             may_remove=await self._knowledge.suffices(config, told=told),
             kept=_kept(config),
             empty=model.empty,
             needed=any(self._state.name in expected.nodes for expected in config.expected.values()),
-            fault=fault,
-            rendering=lambda kept: for_host(kept=kept),
+            fault=version_error,
+            rendering=lambda kept: render_for_host(kept=kept),
         )
 
 
 def _kept(config: ConfigView) -> dict[str, str]:
-    """WWIDs that stay in the allow-list even if they are not configured any more, and why."""
-    kept: dict[str, str] = {}
+    """Return the WWIDs that stay in the allow-list even if they are no longer configured, each with the reason."""
+    reasons: dict[str, str] = {}
     for storage in config.model.storages.values():
         if storage.enabled:
             used = set(storage.wwids or ()) | ({storage.base[1]} if storage.base else set())
             if storage.base is None and (group := storage.options.get("vgname")):
                 used |= {wwid for wwid, groups in config.inferred.items() if group in groups}
-            kept.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
-    kept.update(
+            reasons.update(dict.fromkeys(used, f"the storage {storage.id} uses it"))
+    reasons.update(
         (key.removeprefix(WWID_PREFIX), "its configuration is in conflict") for key in config.conflicts if key.startswith(WWID_PREFIX)
     )
-    return kept
+    return reasons

@@ -1,16 +1,16 @@
-"""Waiting for an event, but not for ever; and waking a loop, but not while an edit spreads."""
+"""Helpers for background loops: waiting for an event with a timeout, and debouncing wake-ups."""
 
 import asyncio
 from collections.abc import Callable
 
 QUIET_SECONDS = 0.15
-"""For so long nothing is done about an edit: it is still on its way to others, and goes first."""
+"""How long local work on an edit is delayed, so that replicating the edit has priority."""
 
 
 async def woken(event: asyncio.Event, seconds: float) -> bool:
-    """Wait for the event, at most so long; whether it came.
+    """Wait up to `seconds` for the event, and return whether it was set.
 
-    Not `asyncio.wait_for`: up to Python 3.11 it swallows a cancellation that arrives together with the event, and the loop would never end.
+    `asyncio.wait_for` is avoided. Up to Python 3.11 it swallows a cancellation that coincides with the event, so the loop would never end.
     """
     try:
         async with asyncio.timeout(seconds):
@@ -21,7 +21,10 @@ async def woken(event: asyncio.Event, seconds: float) -> bool:
 
 
 async def rested(event: asyncio.Event, seconds: float) -> None:
-    """The same at less cost, for the only one who waits for the event and clears it: it is set when the time is over."""
+    """Wait for the event, and set it after `seconds`. This is cheaper than `wait_for_event`.
+
+    The caller must be the only task that waits for the event and clears it.
+    """
     timer = asyncio.get_running_loop().call_later(seconds, event.set)
     try:
         await event.wait()
@@ -30,7 +33,7 @@ async def rested(event: asyncio.Event, seconds: float) -> None:
 
 
 class AfterQuiet:
-    """Calls `wake` a moment after it was asked to, once for all who asked meanwhile."""
+    """Timer that calls `wake` once, `seconds` after the first of any number of triggers."""
 
     def __init__(self, wake: Callable[[], object], seconds: float = QUIET_SECONDS) -> None:
         self._wake = wake
@@ -38,7 +41,7 @@ class AfterQuiet:
         self._asked = False
 
     def ask(self) -> None:
-        """Have it called; asking again does not put that off."""
+        """Schedule the call. Further triggers do not postpone it."""
         if not self._asked:
             self._asked = True
             asyncio.get_running_loop().call_later(self._seconds, self._due)

@@ -1,7 +1,7 @@
-"""This node's own host: the loop that applies the converged configuration, and the loop that reports the host's health.
+"""The facade that wires and runs this host's loops: apply, health polling and storage polling.
 
-They meet in two places: apply waits for the first poll (it renders for the tools that are there), and a poll follows every apply at
-once. A daemon that comes or goes wakes apply.
+The apply loop waits for the first health poll, because rendering depends on the installed tools. Every apply is followed
+immediately by a poll. The poll loop wakes the apply loop when multipathd starts or stops.
 """
 
 import asyncio
@@ -70,12 +70,12 @@ class Host:
         engine: Engine,
         skew: Callable[[], Mapping[str, float]],
     ) -> None:
-        """`skew()` says how far the wall clocks of other nodes are ahead, in seconds."""
+        """Wire the loops. `clock_offsets()` returns the offsets of the peers' wall clocks, in seconds ahead."""
         multipath = settings.multipath
         client = MultipathdClient(
             multipath.socket, multipath.program, multipath.query_timeout_ms / 1000, busy_for=lambda: _busy_for(picture.config.model)
         )
-        devices, programs, readings = Sysfs(), HostPrograms(), Readings()
+        devices, programs, reply_cache = Sysfs(), HostPrograms(), Readings()
         in_use = HostInUse(programs=programs)
         self._state = HostState(name, multipath)
         self._picture = picture
@@ -84,7 +84,7 @@ class Host:
             self._paths,
             client,
             HeldRecords(records),
-            readings=readings,
+            readings=reply_cache,
             conversation=partial(client.conversation, patient=True),
             in_use=in_use,
             attached=devices.attached_wwids,
@@ -98,7 +98,7 @@ class Host:
         )
         self._knowledge = Knowledge(name, engine, applied_clock)
         self.portals = AllowedPortals(multipath.iscsi_portals, records, picture, engine, self._knowledge)
-        """Where this host may log in."""
+        """The iSCSI portals at which this host may log in."""
         self._storages = StorageLoop(
             self._state,
             picture,
@@ -109,7 +109,7 @@ class Host:
         self._poll_soon, self._storages_soon = AfterQuiet(self._state.poll.set), AfterQuiet(self._storages.wake)
         self._proxmox = self._proxmox_loop(settings, records)
         self.storages = StorageActs(name, picture, self._storages, in_use, self._knowledge)
-        """What can be asked of this host's storages."""
+        """The operations that an admin can request on this host's storages."""
         self._polling = PollLoop(
             self._state,
             client,
@@ -121,7 +121,7 @@ class Host:
             looks=_looks(self._paths, real=multipath.storage_tools == "auto"),
             initiators=Initiators(name, picture) if multipath.storage_tools == "auto" else None,
             skew=skew,
-            readings=readings,
+            readings=reply_cache,
         )
         self._applying = ApplyLoop(
             self._state,
@@ -140,34 +140,34 @@ class Host:
         return await self._applying.wanted()
 
     def _proxmox_loop(self, settings: Settings, records: Records) -> ProxmoxLoop | None:
-        """None where Proxmox VE's file is not read."""
+        """Create the Proxmox VE loop, or return None if storage.cfg is not read on this host."""
         if settings.storage_cfg is None:
             return None
         cfg = StorageCfg(settings.storage_cfg, HostPrograms(), records, self._state.poll.set)
         return ProxmoxLoop(self._state.name, cfg, self._storages, self._picture, records)
 
     def _cells(self, maps: Sequence[Cell]) -> list[Cell]:
-        """The cells of a poll, with all that is told of storages."""
+        """Return the cells of a poll, extended with all storage information."""
         cells = self._storages.cells(maps)
         return self._proxmox.cells(cells) if self._proxmox is not None else cells
 
     async def baselines(self) -> Mapping[str, Baseline]:
-        """The paths that this host expects, by WWID or NQN."""
+        """Return the paths that this host expects, by WWID or NQN."""
         return await self._polling.collector.baselines()
 
     def attach(self, runner: Runner) -> None:
-        """Give it the runner that its health goes to."""
+        """Set the runner to which health is published."""
         self._polling.attach(runner)
 
     def tell_also(self, cells: Sequence[Cell], notes: Sequence[str]) -> None:
-        """Have these in the node's report from now on, in place of those that were given before."""
+        """Replace the additional cells and notes that every health report of this node includes."""
         state = self._state
         if (cells, notes) != (state.more_cells, state.more_notes):
             state.more_cells, state.more_notes = cells, notes
             state.poll.set()
 
     def news(self, change: Publish) -> None:
-        """Wake apply when the configuration moved, and a poll when somebody accepted paths, or maintenance begins or ends."""
+        """Forward a change to the loops, and wake those that it affects."""
         self._polling.news(change)
         self._applying.news(change)
         if not change.keys and not change.settled:
@@ -197,16 +197,16 @@ class Host:
         return await self._applying.apply_now(may_harm=may_harm)
 
     async def purge(self) -> dict[str, Any]:
-        """Take everything of ours from this host: see `ApplyLoop.purge`."""
+        """Remove everything that Pathmesh manages from this host. See `ApplyLoop.purge`."""
         return await self._applying.purge()
 
     async def keep(self) -> None:
-        """Take a purge back: the host gets what the configuration says."""
+        """Cancel a purge, so that the configuration is applied again."""
         await self._applying.keep()
 
     @property
     def reach(self) -> Reach:
-        """Whom this node does not hear or reach, as it is told to others."""
+        """This node's connectivity, as it is reported to its peers."""
         return self._polling.reach
 
     def host_files(self) -> tuple[str, ...]:
@@ -214,46 +214,50 @@ class Host:
         return tuple(self._paths.files_of_others().values())
 
     async def render(self) -> dict[str, Any]:
-        """This node's files as an apply would leave them, the difference to what is there, and what else it would do to this host."""
+        """Return the files that an apply would write, their diff against the current files, and the apply's other effects."""
         config = await self._applying.wanted() or self._picture.config
-        found, version = await self._applying.preview(), self._polling.collector.facts.version
+        preview, version = await self._applying.preview(), self._polling.collector.facts.version
         rendered = render(
-            config.model, digest=config.apply_digest, tools_version=version, kept=found.kept_names, host_files=self.host_files()
+            config.model, digest=config.apply_digest, tools_version=version, kept=preview.kept_names, host_files=self.host_files()
         )
-        rendered = keeping_overrides(rendered, found.overrides)
+        rendered = keeping_overrides(rendered, preview.overrides)
         current = DropIns(self._paths.conf_dir, self._paths.kept_dir).present()
-        stay = {name: current[name] for name in found.standing & current.keys() & rendered.files.keys()}
-        friendly = {FRIENDLY: found.friendly_names} if found.friendly_names else {}
-        rendered = replace(rendered, files={**rendered.files, **friendly, **stay})
+        unchanged = {name: current[name] for name in preview.standing & current.keys() & rendered.files.keys()}
+        friendly = {FRIENDLY: preview.friendly_names} if preview.friendly_names else {}
+        rendered = replace(rendered, files={**rendered.files, **friendly, **unchanged})
         return {
             "files": {name: file.content.decode() for name, file in sorted(rendered.files.items())},
             "diff": render_diff(self._paths.conf_dir, {name: file.content for name, file in current.items()}, rendered),
             "skipped": [problem_json(p) for p in rendered.skipped],
-            **_preview_json(found),
+            **_preview_json(preview),
         }
 
 
 def _busy_for(model: Model) -> float:
-    """The seconds after which multipathd says that it is too busy, if the configuration sets them."""
+    """Return the seconds after which multipathd replies that it is busy, or 0 if `uxsock_timeout` is not configured."""
     return int(model.defaults.get("uxsock_timeout", "0")) / 1000
 
 
 def _looks(paths: HostPaths, *, real: bool) -> list[Callable[[], Sequence[str]]]:
-    """What is looked at now and then; the initramfs only where multipathd is a real one, for it is this machine's."""
+    """Return the periodic host checks. The initramfs belongs to the real machine, so it is not checked for a simulated multipathd."""
     initramfs = Initramfs(paths)
     return [partial(other_owners, paths), *([initramfs.notes] if real else [])]
 
 
-def _preview_json(found: Preview) -> dict[str, Any]:
+def _preview_json(preview: Preview) -> dict[str, Any]:
     return {
-        "allow_list": {"append": list(found.append), "disable": list(found.disable), "deferred": [_said(each) for each in found.deferred]},
-        "maps": {
-            "known": found.daemon,
-            "renamed": {wwid: {"from": old, "to": new} for wwid, (old, new) in found.renamed.items()},
-            "made": list(found.made),
-            "released": list(found.released),
+        "allow_list": {
+            "append": list(preview.append),
+            "disable": list(preview.disable),
+            "deferred": [_said(error) for error in preview.deferred],
         },
-        "refused": [_said(each) for each in found.refused],
+        "maps": {
+            "known": preview.daemon,
+            "renamed": {wwid: {"from": old, "to": new} for wwid, (old, new) in preview.renamed.items()},
+            "made": list(preview.made),
+            "released": list(preview.released),
+        },
+        "refused": [_said(error) for error in preview.refused],
     }
 
 

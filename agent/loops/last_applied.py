@@ -1,4 +1,4 @@
-"""The sections that this host has in effect, so that it can keep them when the edits that made them fall."""
+"""A durable copy of the sections that this host last applied, so that it can keep them if their edits are revoked."""
 
 from collections.abc import Collection, Mapping
 
@@ -10,12 +10,12 @@ from store.kv import Records
 
 _KIND = "in-effect"
 _DIGEST = "/digest"
-"""No section has this key."""
+"""The name of the digest record. It cannot collide with a section key."""
 _decoder = msgspec.msgpack.Decoder(tuple[dict[str, str], tuple[int, bytes]])
 
 
 class SectionsInEffect:
-    """One record a section, and one with the digest of all."""
+    """A store with one record per applied section, and one record with the apply digest."""
 
     def __init__(self, records: Records) -> None:
         self._records = records
@@ -23,23 +23,29 @@ class SectionsInEffect:
         self._noted: tuple[Document, Mapping[str, tuple[int, bytes]]] | None = None
 
     async def note(self, config: ConfigView) -> None:
-        """The host has this configuration now."""
+        """Record that the host has applied this configuration."""
         if config.apply_digest == self._digest:
             return
-        before, self._noted, self._digest = self._noted, None, ""  # after a write that fails, the disk is asked
+        before, self._noted, self._digest = self._noted, None, ""  # if the write fails, the next call reloads from disk
         if before is None:
             stored = await self._records.load(_KIND)
-            put, gone = dict(_encoded(config, config.document).items() - stored.items()), stored.keys() - config.document.keys() - {_DIGEST}
+            put, removed = (
+                dict(_encoded(config, config.document).items() - stored.items()),
+                stored.keys() - config.document.keys() - {_DIGEST},
+            )
         else:
             document, order = before
-            moved = differing(document, config.document) | differing(order, config.order)
-            put, gone = _encoded(config, moved & config.document.keys()), (moved & document.keys()).difference(config.document)
-        if put or gone:
-            await self._records.change(_KIND, put, gone)
+            changed = differing(document, config.document) | differing(order, config.order)
+            put, removed = _encoded(config, changed & config.document.keys()), (changed & document.keys()).difference(config.document)
+        if put or removed:
+            await self._records.change(_KIND, put, removed)
         self._noted, self._digest = (config.document, config.order), config.apply_digest
 
     async def kept(self, config: ConfigView, keys: Collection[str], applied: str | None) -> ConfigView | None:
-        """The configuration with these sections as the host has them. None if the records are not of what it has, the digest `applied`."""
+        """Return `config` with the sections `keys` reset to their last applied values.
+
+        Return None if there are no records, or if they do not match the digest `applied`.
+        """
         stored = await self._records.load(_KIND)
         if _DIGEST not in stored or (applied and stored[_DIGEST] != applied.encode()):
             return None
@@ -47,7 +53,7 @@ class SectionsInEffect:
 
 
 def _encoded(config: ConfigView, keys: Collection[str]) -> dict[str, bytes]:
-    """The records of these sections, and that of the digest."""
+    """Return the records of these sections and the digest record."""
     return {key: msgspec.msgpack.encode((config.document[key], config.order[key])) for key in keys} | {
         _DIGEST: config.apply_digest.encode()
     }

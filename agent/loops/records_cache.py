@@ -1,4 +1,4 @@
-"""Records that are read from the disk once: for kinds that nobody else writes."""
+"""A write-through cache for record kinds that have no other writer."""
 
 import asyncio
 from collections.abc import Iterable, Mapping
@@ -7,7 +7,7 @@ from store.kv import Records
 
 
 class HeldRecords:
-    """The `Records` port with a copy of each kind that was read. After a write that failed or was cut off, the disk is asked again."""
+    """A `Records` implementation that caches each kind it loads. A failed or cancelled write evicts the kind."""
 
     def __init__(self, records: Records) -> None:
         self._records = records
@@ -22,12 +22,12 @@ class HeldRecords:
 
     async def change(self, kind: str, put: Mapping[str, bytes], delete: Iterable[str] = ()) -> None:
         async with self._one_at_a_time:
-            held, gone = self._held.get(kind), tuple(delete)
-            if held is not None and put.items() <= held.items() and held.keys().isdisjoint(gone):
-                return  # the disk has it so
+            cached, deleted = self._held.get(kind), tuple(delete)
+            if cached is not None and put.items() <= cached.items() and cached.keys().isdisjoint(deleted):
+                return  # already stored
             self._held.pop(kind, None)
-            await self._records.change(kind, put, gone)
-            if held is not None:
-                for name in gone:
-                    held.pop(name, None)
-                self._held[kind] = {**held, **put}
+            await self._records.change(kind, put, deleted)
+            if cached is not None:
+                for name in deleted:
+                    cached.pop(name, None)
+                self._held[kind] = {**cached, **put}

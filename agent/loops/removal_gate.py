@@ -1,4 +1,4 @@
-"""Whether this node knows enough of the cluster to take something away, or to write where others may: absence of knowledge does neither."""
+"""The safety gate for removals from the host and for writes to shared LUNs. Neither may result from incomplete knowledge."""
 
 from agent.statedir.applied_clock import AppliedClock
 from agent.view.config_view import ConfigView
@@ -12,15 +12,15 @@ from store.replica.clocks import dominates
 
 
 class Knowledge:
-    """What one node knows. `in_effect` is the clock of the configuration that its host last had."""
+    """Checks of whether this node's configuration is complete. `applied_clock` is the clock that its host last applied."""
 
-    def __init__(self, name: str, engine: Engine, in_effect: AppliedClock) -> None:
+    def __init__(self, name: str, engine: Engine, applied_clock: AppliedClock) -> None:
         self._name = name
         self._engine = engine
-        self._in_effect = in_effect
+        self._in_effect = applied_clock
 
     def held(self) -> ApplyError | None:
-        """Why this host keeps what it has, whatever the configuration seems to be; None if it does not."""
+        """Return why the host must stay unchanged regardless of the configuration, or None if it may be changed."""
         engine = self._engine
         if engine.member is not None and engine.member.state is MemberState.LEFT:
             return ApplyError(LEFT, "this node has left the cluster: its host stays as it is")
@@ -39,12 +39,17 @@ class Knowledge:
         return None
 
     async def suffices(self, config: ConfigView, *, told: bool = False) -> bool:
-        """Whether this node knows enough to take something away from its host.
+        """Return whether this node knows enough to remove something from its host.
 
-        It must be a member, must have met a peer since it started that knew nothing more (or be alone in the cluster), and must know all
-        that it knew when it last applied; and its state must not be the one that may be wrong of two that the same edits led to. Absence
-        of knowledge never removes anything: a database that was restored may know no other member, where this node did. If nobody is left
-        who could know more, somebody has to say so (`told`: apply was asked for by hand).
+        All of these conditions must hold:
+
+        - The node is an active member.
+        - Since it started, it has caught up with a peer, or it is alone in the cluster. A restored database may lack members, so
+          the members that the node remembers count too.
+        - It has every edit that it had at its last apply.
+        - Its state is not the suspect side of a divergence.
+
+        If no remaining node can supply the missing edits, an admin must waive them by requesting an apply (`explicit`).
         """
         engine = self._engine
         remembered = engine.identity.bootstrap if engine.identity.restored else ()

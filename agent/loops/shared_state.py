@@ -1,4 +1,4 @@
-"""What the loops of this host share."""
+"""The state that this host's loops share."""
 
 import asyncio
 from collections.abc import Sequence
@@ -11,23 +11,23 @@ from store.health.cells import Cell
 
 @dataclass(eq=False, slots=True)
 class HostState:
-    """What the loops of one host know of each other. Who sets one of the first three has its loop look at once."""
+    """State shared between the loops of one host. Setting `poll`, `apply` or `storages` wakes that loop immediately."""
 
     name: str
     """The name of this node."""
     settings: MultipathSettings = field(default_factory=MultipathSettings)
     poll: asyncio.Event = field(default_factory=asyncio.Event)
-    """There is news to tell, or something of this host moved."""
+    """Set when there is something new to report, or something on this host changed."""
     apply: asyncio.Event = field(default_factory=asyncio.Event)
-    """There may be something to apply, or the daemon came, went or changed."""
+    """Set when there may be something to apply, or multipathd started, stopped or changed."""
     storages: asyncio.Event = field(default_factory=asyncio.Event)
-    """What stands on the maps may have moved."""
+    """Set when the users of the maps may have changed."""
     polled: asyncio.Event = field(default_factory=asyncio.Event)
-    """This host was looked at since the start."""
+    """Set after the first health poll."""
     outcome: ApplyOutcome | None = None
-    """What the last reconcile came to; None before the first."""
+    """The outcome of the last reconcile, or None before the first."""
     awaited: frozenset[str] = frozenset()
-    """The maps, by WWID, that apply looks after as soon as all their paths are usable."""
+    """The WWIDs of the maps that apply will handle as soon as all their paths are usable."""
     more_cells: Sequence[Cell] = ()
     more_notes: Sequence[str] = ()
-    """What the rest of the agent has each poll tell: cells, and notes among the node's facts."""
+    """Cells and node notes that other parts of the agent add to every health report."""

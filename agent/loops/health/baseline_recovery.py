@@ -1,9 +1,9 @@
-"""What this node knows of the paths that others had learned, for one that has lost its own memory. Pure.
+"""Recovery of a node's path baselines from its peers after the node has lost its database.
 
-A node tells its learned paths in its cells, so every other node holds them. One whose database is new (it was reinstalled, or its disk was
-lost) says in its facts that it asks for them; a few of the others, which all can work out by themselves, then offer what they hold of its
-life before, as cells of their own, until it no longer asks. What was learned in an earlier life is told from the present one by the actor
-and the epoch of the stream.
+A node publishes its baselines in its cells, so every peer has a copy. A node with a new database (after a reinstall or a disk
+failure) sets `asks_for_paths` in its facts. A few peers, chosen by rendezvous hashing, then publish the baselines of its earlier
+incarnations as cells of their own, until the node stops asking. Incarnations are distinguished by the actor and the epoch of the
+health stream.
 """
 
 import hashlib
@@ -21,51 +21,51 @@ from store.kv import Records
 from store.limits import limit
 
 KEEPERS = 3
-"""So many nodes answer: one may be new itself, another may go."""
+"""How many peers respond. One is not enough, because it may be new itself or go offline."""
 CHUNK_BYTES = limit("cell_bytes") // 2
 _FACTS = (NODE_FACTS, "node")
 _LIVES = 4
-"""Earlier lives of one node that are held; it may be started again while it still asks."""
+"""How many earlier incarnations are remembered per node. A node may restart while it is still asking."""
 _MOST_NAMES = 2 * limit("paths_per_lun")
 
 Baselines = Mapping[str, tuple[str, ...]]
-"""Identities of paths by WWID."""
+"""Path identities by WWID."""
 _Entries = Mapping[tuple[str, str], Held]
 _Life = tuple[bytes, int]
 
 
 class _Remembered(Detail, frozen=True):
-    """What one cell tells of another node's life before."""
+    """The detail of a cell that offers baselines to another node."""
 
     paths: Mapping[str, Sequence[str]] = {}
 
 
 class RememberedPaths:
-    """The earlier lives of the other nodes, as long as it is not known that they need them no more."""
+    """The responder's side: the health of peers' earlier incarnations, retained until each peer reports that it is not asking."""
 
     def __init__(self) -> None:
         self._present: dict[str, tuple[_Life, _Entries]] = {}
         self._former: dict[str, tuple[_Entries, ...]] = {}
         self._offers: dict[str, tuple[tuple[_Entries, ...], list[Cell]]] = {}
-        """By node: the cells that were made of its earlier lives."""
+        """By node: the earlier incarnations, and the offer cells built from them."""
 
     @property
     def pending(self) -> bool:
-        """Whether there is a node of which an earlier life is held, and that may need it."""
+        """Whether an earlier incarnation is retained for any node that may still need it."""
         return bool(self._former)
 
     def look(self, streams: Mapping[str, HealthStream], own: str, names: Iterable[str]) -> bool:
-        """Take note of lives that begin among these nodes; whether one of them asks for what is remembered of it here."""
+        """Detect new incarnations among these nodes, and return whether any of them asks for baselines that are retained here."""
         asked = False
         for name in names:
             stream = streams.get(name)
             if stream is None or name == own:
                 continue
-            life = (stream.head.actor, stream.head.epoch)
+            incarnation = (stream.head.actor, stream.head.epoch)
             before = self._present.get(name)
-            if before is not None and before[0] != life:
+            if before is not None and before[0] != incarnation:
                 self._former[name] = (*self._former.get(name, ()), before[1])[-_LIVES:]
-            self._present[name] = (life, stream.entries)
+            self._present[name] = (incarnation, stream.entries)
             if name in self._former:
                 asks = _asks(stream)
                 asked |= asks is True
@@ -75,47 +75,47 @@ class RememberedPaths:
         return asked
 
     def forget(self, members: Collection[str]) -> None:
-        """Drop what is held of nodes that are in no registry any more. `members`: all names in it."""
-        for known in (self._present, self._former, self._offers):
-            for name in known.keys() - members:
-                del known[name]
+        """Drop the data of nodes that are not in `members`, which contains all names in the registry."""
+        for by_node in (self._present, self._former, self._offers):
+            for name in by_node.keys() - members:
+                del by_node[name]
 
     def offers(self, streams: Mapping[str, HealthStream], own: str, online: Collection[str], wall: float) -> list[Cell]:
-        """The cells that this node has to tell for others that ask now. `online` are the nodes that may be keepers."""
+        """Return the offer cells that this node must publish. `online` contains the candidate responders."""
         cells: list[Cell] = []
-        for name, lives in self._former.items():
+        for name, incarnations in self._former.items():
             if name in streams and _asks(streams[name]) and own in keepers(name, {*online, own}):
-                made = self._offers.get(name)
-                if made is None or made[0] != lives:
-                    made = self._offers[name] = (lives, _cells(name, _union(map(_baselines, lives)), wall))
-                cells += made[1]
+                cached = self._offers.get(name)
+                if cached is None or cached[0] != incarnations:
+                    cached = self._offers[name] = (incarnations, _cells(name, _union(map(_baselines, incarnations)), wall))
+                cells += cached[1]
         return cells
 
 
 def keepers(name: str, online: Collection[str]) -> list[str]:
-    """The nodes that answer when this one asks: the same wherever it is worked out, other ones for each node that asks."""
+    """Return the peers that respond to node `name`. Every node computes the same list, and the list differs per requester."""
     others = (other for other in online if other != name)
     return sorted(others, key=lambda other: hashlib.sha256(f"{name}\0{other}".encode()).digest())[:KEEPERS]
 
 
 def offered(streams: Mapping[str, HealthStream], own: str) -> Baselines:
-    """What other nodes offer this one, put together."""
+    """Return the union of the baselines that peers offer to this node."""
     first = (REMEMBERED_PATHS, f"{own}/0")
-    told = [_told(stream, own) for name, stream in streams.items() if first in stream.entries and name != own]
-    return _union(told) if told else {}
+    offers = [_told(stream, own) for name, stream in streams.items() if first in stream.entries and name != own]
+    return _union(offers) if offers else {}
 
 
 def _told(stream: HealthStream, own: str) -> dict[str, tuple[str, ...]]:
-    """What one node offers, bounded: it comes from another node, of another version or in bad faith."""
-    found: dict[str, tuple[str, ...]] = {}
+    """Return one peer's offer. It is bounded, because the peer may run another version or be malicious."""
+    baselines: dict[str, tuple[str, ...]] = {}
     number = 0
-    while (held := stream.entries.get((REMEMBERED_PATHS, f"{own}/{number}"))) is not None:
+    while (entry := stream.entries.get((REMEMBERED_PATHS, f"{own}/{number}"))) is not None:
         number += 1
-        if held.cell.state != ABSENT:
-            found.update({wwid: _bounded(names) for wwid, names in held.cell.read(_Remembered).paths.items()})
-        if len(found) >= limit("luns_per_node"):
+        if entry.cell.state != ABSENT:
+            baselines.update({wwid: _bounded(names) for wwid, names in entry.cell.read(_Remembered).paths.items()})
+        if len(baselines) >= limit("luns_per_node"):
             break
-    return {wwid: names for wwid, names in found.items() if names}
+    return {wwid: names for wwid, names in baselines.items() if names}
 
 
 def _bounded(names: Sequence[str]) -> tuple[str, ...]:
@@ -123,39 +123,39 @@ def _bounded(names: Sequence[str]) -> tuple[str, ...]:
 
 
 def _asks(stream: HealthStream) -> bool | None:
-    """Whether the node asks; None as long as it has not said anything of itself."""
-    held = stream.entries.get(_FACTS)
-    return bool(held.cell.read(NodeFacts).asks_for_paths) if held is not None and held.cell.state != ABSENT else None
+    """Return whether the node asks for its baselines, or None if it has not published its facts yet."""
+    entry = stream.entries.get(_FACTS)
+    return bool(entry.cell.read(NodeFacts).asks_for_paths) if entry is not None and entry.cell.state != ABSENT else None
 
 
 def _baselines(entries: _Entries) -> dict[str, tuple[str, ...]]:
     return {
         wwid: names
-        for (kind, wwid), held in entries.items()
-        if kind in WITH_PATHS and held.cell.state != ABSENT and (names := baseline_of(held.cell))
+        for (kind, wwid), entry in entries.items()
+        if kind in WITH_PATHS and entry.cell.state != ABSENT and (names := baseline_of(entry.cell))
     }
 
 
 def baseline_of(cell: CellView) -> tuple[str, ...]:
-    """The learned paths that a map's cell tells; of one that reads unknown, those that it told last."""
+    """Return the baseline in a map's cell, or the last known baseline if the cell is unknown."""
     detail = cell.read(MapDetail)
     return _bounded(detail.baseline) or (_bounded(detail.last.baseline) if detail.last is not UNSET else ())
 
 
-def _union(found: Iterable[dict[str, tuple[str, ...]]]) -> dict[str, tuple[str, ...]]:
+def _union(sources: Iterable[dict[str, tuple[str, ...]]]) -> dict[str, tuple[str, ...]]:
     result: dict[str, set[str]] = {}
-    for baselines in found:
+    for baselines in sources:
         for wwid, names in baselines.items():
             result.setdefault(wwid, set()).update(names)
     return {wwid: tuple(sorted(names)) for wwid, names in result.items()}
 
 
 def _cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
-    """As many cells as it takes, none of them larger than a cell may be."""
+    """Split the baselines into as many offer cells as the cell size limit requires."""
     chunks: list[dict[str, list[str]]] = [{}]
     used = 0
     for wwid, names in sorted(baselines.items()):
-        size = len(wwid) + sum(len(each.encode()) + 5 for each in names) + 16
+        size = len(wwid) + sum(len(path_id.encode()) + 5 for path_id in names) + 16
         if chunks[-1] and used + size > CHUNK_BYTES:
             chunks.append({})
             used = 0
@@ -167,17 +167,17 @@ def _cells(name: str, baselines: Baselines, wall: float) -> list[Cell]:
 
 
 ASKING_SECONDS = 60.0
-"""How long it asks once it has heard a peer that knows nothing more: by then everybody has heard the question, and answered."""
+"""How long a node keeps asking after it has caught up. By then every peer has seen the request and responded."""
 _KIND, _DONE = "paths", "asked"
 
 
 class RegainedPaths:
-    """Getting back what this node had learned of its paths, once, after its database was lost.
+    """The requester's side: a one-time recovery of this node's baselines after its database was lost.
 
-    A new database cannot tell whether this node learned anything before. So it asks for a while once it hears the cluster, takes what is
-    offered, and keeps down that it asked. Nothing waits for the answer: what it learns anew meanwhile is no other thing.
+    A new database does not show whether the node had baselines before. The node therefore always asks for a while after it reaches
+    the cluster, adopts all offers, and records that it has asked. Nothing waits for the response, and learning continues meanwhile.
 
-    `adopt` takes learned paths by WWID; `monotonic` gives seconds.
+    `adopt` receives baselines by WWID. `monotonic` returns seconds.
     """
 
     def __init__(
@@ -188,14 +188,16 @@ class RegainedPaths:
         self._adopt = adopt
         self._monotonic = monotonic
         self.settled: bool | None = None
-        """Whether no step is needed any more; None before the first."""
+        """Whether recovery has finished, or None before the first step."""
         self._since: float | None = None
         self._taken: Mapping[str, tuple[str, ...]] = {}
 
     async def step(self, *, lost: bool, alone: bool, heard: bool, offers: Callable[[], Mapping[str, tuple[str, ...]]]) -> None:
-        """One poll. `lost`: the database is known to be an older one. `alone`: there is nobody to ask. `heard`: the cluster was heard.
+        """Advance the recovery. Call this once per poll.
 
-        Raises PathmeshError if the database cannot be read or written: then it is asked again at the next poll.
+        `lost` means that the database is known to be outdated, `alone` that there are no peers, and `caught_up` that the node has
+        synchronized with the cluster. Raises PathmeshError if the database cannot be read or written, in which case the next poll
+        retries.
         """
         if self.settled is None:
             self.settled = not lost and _DONE in await self._records.load(_KIND)
@@ -206,10 +208,10 @@ class RegainedPaths:
             return
         if self.asking:
             self._since = self._monotonic() if self._since is None else self._since
-            found = offers()
-            if found and found != self._taken:
-                await self._adopt(found)
-                self._taken = found
+            baselines = offers()
+            if baselines and baselines != self._taken:
+                await self._adopt(baselines)
+                self._taken = baselines
             if self._monotonic() - self._since < ASKING_SECONDS:
                 return
         await self._records.change(_KIND, {_DONE: b"1"})

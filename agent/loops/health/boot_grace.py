@@ -1,4 +1,4 @@
-"""What is only late after the host's boot is no alarm: paths, sessions and volume groups come up one after another."""
+"""The grace period after boot, in which paths, sessions and volume groups that have not come up yet are not problems."""
 
 from collections.abc import Iterable
 
@@ -41,22 +41,22 @@ _FEWER_PATHS = frozenset(
         SINGLE_PATH,
     }
 )
-"""What is said of a map or subsystem that has not all its paths yet."""
+"""The reasons of a map or subsystem that does not have all its paths yet."""
 _NOT_THERE = frozenset({SESSION_MISSING, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST})
-"""What is said of a storage whose sessions or LUNs have not all come up yet."""
+"""The reasons of a storage whose sessions or LUNs have not all come up yet."""
 _NOT_WELL = frozenset({CellState.DEGRADED, CellState.FAILED})
 _KNOWN = _NOT_WELL | {CellState.HEALTHY, CellState.UNEXPECTED}
 
 
 class SlowBoot:
-    """Tells what is late from what is lost: what was there once since the agent's start is not late."""
+    """Filter that distinguishes late resources from lost ones. A resource that was present since the agent started is not late."""
 
     def __init__(self) -> None:
         self._there: dict[tuple[str, str], frozenset[str]] = {}
-        """What was there, with the paths that it had."""
+        """The resources that have been present, each with the paths that it has had."""
 
     def excuse(self, cells: Iterable[Cell], *, booting: bool) -> list[Cell]:
-        """The cells of a poll; while the host is `booting` those of what has not come up yet are pending."""
+        """Return the cells of a poll. While the host is `booting`, resources that have not come up yet are marked pending."""
         if not booting:
             self._there.clear()
             return list(cells)
@@ -68,7 +68,7 @@ class SlowBoot:
         return cell
 
     def _late(self, cell: Cell) -> bool:
-        """Whether all that is wrong is that something has not come up yet."""
+        """Return whether the cell's only problem is that something has not come up yet."""
         before = self._there.get(cell.key)
         if cell.state == CellState.MISSING or not _NOT_THERE.isdisjoint(cell.reasons):
             return before is None
@@ -85,8 +85,8 @@ class SlowBoot:
             present |= {f"{namespace.wwid} {path}" for namespace in namespaces for path in ("", *namespace.paths)}
             if all(ANA_LOST.isdisjoint(namespace.paths.values()) for namespace in namespaces):
                 reasons.discard(ANA_INACCESSIBLE)  # The kernel has not scanned all controllers for namespaces yet.
-        seen = present | (before or frozenset())
+        ever_present = present | (before or frozenset())
         if present or before is not None:
-            self._there[cell.key] = seen
-        fewer = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
-        return fewer and not detail.paths["failed"] and seen == present
+            self._there[cell.key] = ever_present
+        only_lacks_paths = cell.state in _NOT_WELL and _FEWER_PATHS.issuperset(reasons) and IO_HANGS not in detail.flags
+        return only_lacks_paths and not detail.paths["failed"] and ever_present == present

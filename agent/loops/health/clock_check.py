@@ -1,4 +1,4 @@
-"""Whether this node's wall clock is the one that is off, as far as that can be told from the others'."""
+"""A check of whether this node's wall clock is wrong, by comparison with the peers' clocks."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -7,51 +7,52 @@ from gossip.runner import boottime_ms
 from store.codes.host import CLOCK_SKEW
 
 SKEW_SECONDS = 30.0
-"""So far apart wall clocks are worth a note."""
+"""The offset above which a note is raised."""
 SKEW_AGAIN_SECONDS = 25.0
-"""Below this the note goes."""
+"""The offset below which the note is cleared (hysteresis)."""
 _BOUND = f"more than {SKEW_AGAIN_SECONDS:g} s"
 SETTLED_SECONDS = 1800.0
-"""So long after it was set, a clock with which the others agree is right: what is known of theirs is from after that."""
+"""How long after being set a clock is trusted again if the peers agree. By then all offset samples are newer than the step."""
 
 
 class WallClock:
-    """Compares this node's clock with the others', and remembers whether it was set.
+    """Comparison of the local wall clock with the peers' clocks, which also detects when the local clock was set.
 
-    `wall` gives unix seconds, `steady` the seconds of a clock that nobody sets and that runs on during suspend.
+    `wall` returns Unix seconds. `steady` returns the seconds of a monotonic clock that keeps running during suspend.
     """
 
     def __init__(self, wall: Callable[[], float] = time.time, steady: Callable[[], float] = lambda: boottime_ms() / 1000) -> None:
         self._wall = wall
         self._steady = steady
         self._offset = wall() - steady()
-        """How far the wall clock was before the steady one when it was right for all that is known."""
+        """The wall clock minus the steady clock, from when the wall clock was last believed to be correct."""
         self._set_at: float | None = None
         self._agreed = False
-        """Whether it was once as the others' since the agent's start."""
+        """Whether the clock has agreed with the peers at any time since the agent started."""
         self._noted = False
 
     def note(self, ahead: Mapping[str, float]) -> str:
-        """What to say of it; `ahead` is how far each other clock is before it, in seconds.
+        """Return a note about the local clock, or an empty string. `ahead` contains each peer's offset in seconds.
 
-        Who is apart from most nodes is wrong. Where there is no majority, as of two nodes, it is the one that was set since they agreed.
+        A clock that disagrees with the majority is wrong. Without a majority, as with two nodes, the wrong clock is the one that
+        was set since they last agreed.
         """
         now = self._steady()
         offset = self._wall() - now
-        moved = abs(offset - self._offset) > SKEW_AGAIN_SECONDS
-        self._set_at = (now if self._set_at is None else self._set_at) if moved else None
+        was_set = abs(offset - self._offset) > SKEW_AGAIN_SECONDS
+        self._set_at = (now if self._set_at is None else self._set_at) if was_set else None
         bound = SKEW_AGAIN_SECONDS if self._noted else SKEW_SECONDS
-        behind, before = (sum(sign * each > bound for each in ahead.values()) for sign in (1, -1))
-        apart, half = max(behind, before), (1 + len(ahead)) / 2
-        was_noted, self._noted = self._noted, apart >= half
+        behind, in_front = (sum(sign * peer_offset > bound for peer_offset in ahead.values()) for sign in (1, -1))
+        disagreeing, half = max(behind, in_front), (1 + len(ahead)) / 2
+        was_noted, self._noted = self._noted, disagreeing >= half
         if not self._noted:
             self._agreed |= bool(ahead)
             if was_noted or (self._set_at is not None and now - self._set_at > SETTLED_SECONDS):
                 self._offset, self._set_at = offset, None
             return ""
-        way = "behind" if behind > before else "ahead of"
-        if apart > half:
-            return f"{CLOCK_SKEW}: this node's wall clock is {_BOUND} {way} most others': is its time synchronised?"
-        if moved:
-            return f"{CLOCK_SKEW}: this node's wall clock was set, and is {_BOUND} {way} others': is it right?"
+        direction = "behind" if behind > in_front else "ahead of"
+        if disagreeing > half:
+            return f"{CLOCK_SKEW}: this node's wall clock is {_BOUND} {direction} most others': is its time synchronised?"
+        if was_set:
+            return f"{CLOCK_SKEW}: this node's wall clock was set, and is {_BOUND} {direction} others': is it right?"
         return "" if self._agreed else f"{CLOCK_SKEW}: wall clocks of this node and others are {_BOUND} apart: is their time synchronised?"

@@ -1,6 +1,6 @@
-"""The iSCSI initiator names of this host, and whether another node has one of them too: cloned machines keep their master's.
+"""Detection of iSCSI initiator names that several nodes share, which happens when machines are cloned.
 
-A target takes two hosts of one name for one: each login may end the other's session, and a reservation of one holds for both.
+A target treats two hosts with the same name as one. Each login may end the other host's session, and a reservation applies to both.
 """
 
 from collections.abc import Sequence
@@ -12,7 +12,7 @@ from store.codes.host import SAME_INITIATOR
 
 
 class Initiators:
-    """Looks now and then (see `HostChecks`); `names` are those of the sessions that there are."""
+    """A periodic check (see `PeriodicChecks`). `names` contains the initiator names of the current sessions."""
 
     def __init__(self, name: str, picture: Picture, root: Path = Path("/")) -> None:
         self.names: tuple[str, ...] = ()
@@ -21,12 +21,12 @@ class Initiators:
         self._root = root
 
     def look(self) -> Sequence[str]:
-        """Read them; there is nothing to say of that alone."""
+        """Read the local initiator names. This alone never produces a note."""
         self.names = initiators(self._root)
         return ()
 
     def notes(self) -> Sequence[str]:
-        """The names that other nodes have too. All of these say the same."""
-        heard = [node for node in self._picture.heard() if node != self._name]
-        others = {name for node in heard if self.names for name in self._picture.node_facts(node).initiators or ()}
-        return [f"{SAME_INITIATOR}: several hosts have the iSCSI initiator name {name}" for name in self.names if name in others]
+        """Return a note for each name that a peer also uses. All affected nodes produce the same text."""
+        peers = [node for node in self._picture.heard() if node != self._name]
+        peer_names = {name for node in peers if self.names for name in self._picture.node_facts(node).initiators or ()}
+        return [f"{SAME_INITIATOR}: several hosts have the iSCSI initiator name {name}" for name in self.names if name in peer_names]

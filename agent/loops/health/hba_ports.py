@@ -1,4 +1,4 @@
-"""The ports that this host has, with or without a link, as the identities of paths name them."""
+"""The list of this host's ports, with or without a link, in the form that path identities use."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -8,15 +8,18 @@ from store.errors import UsageError
 
 
 def host_ports(sysfs: Path = Path("/sys")) -> set[str]:
-    """WWPNs, IP addresses and PCI addresses. UsageError if a port does not tell its name: it might be the one that seems gone."""
-    ports = {str(each.ip) for each in present(down_too=True)} | {each.name for each in sysfs.glob("bus/pci/devices/*")}
+    """Return the host's WWPNs, IP addresses and PCI addresses.
+
+    Raises UsageError if a port's name cannot be read, because that port might be the one that appears to be gone.
+    """
+    ports = {str(local.ip) for local in present(down_too=True)} | {device.name for device in sysfs.glob("bus/pci/devices/*")}
     for host in sysfs.glob("class/fc_host/*"):
         try:
             ports.add((host / "port_name").read_text(errors="replace").strip())
-        except OSError as fault:
+        except OSError as error:
             hint = "try again when the adapter's driver has started"
-            raise UsageError(f"{host}/port_name cannot be read: {fault.strerror}", code="cell-unknown", hint=hint) from fault
+            raise UsageError(f"{host}/port_name cannot be read: {error.strerror}", code="cell-unknown", hint=hint) from error
     for address in sysfs.glob("class/iscsi_host/*/ipaddress"):
-        with suppress(OSError):  # software iSCSI without a connection has none of its own
+        with suppress(OSError):  # software iSCSI has no address while it is not connected
             ports.add(address.read_text(errors="replace").strip())
     return ports

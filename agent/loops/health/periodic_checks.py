@@ -1,6 +1,6 @@
-"""What is looked at now and then on this host, beside its health: notes for people, each starting with its code.
+"""Host checks that are too slow, or change too rarely, to be part of each health poll.
 
-It takes long or moves seldom, so it is no part of a poll.
+Each check produces notes for admins. A note starts with its code.
 """
 
 import asyncio
@@ -16,10 +16,10 @@ log = structlog.get_logger("host")
 
 
 class HostChecks:
-    """Runs `looks`, each of which blocks and gives notes, and compares this node's wall clock with the others'.
+    """Runner for the blocking `checks`, which return notes, and for the wall clock check.
 
-    `skew()` gives how far the clocks of other nodes are ahead, in seconds. `compared()` gives notes from what other nodes tell. `told()` is
-    called when the notes are others.
+    `clock_offsets()` returns the peers' clock offsets in seconds. `peer_notes()` returns notes that are derived from the peers' reports.
+    `on_notes_changed()` is called when the notes change.
     """
 
     def __init__(
@@ -41,22 +41,22 @@ class HostChecks:
         self._clock = clock or WallClock()
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Run the checks periodically until cancelled."""
         while True:
             await self.look()
             await asyncio.sleep(self._every)
 
     async def look(self) -> None:
-        """Look once. A look that fails says nothing."""
+        """Run all checks once. A check that fails produces no notes."""
         notes: list[str] = []
-        for each in self._looks:
+        for check in self._looks:
             try:
-                notes += await asyncio.to_thread(each)
-            except Exception as fault:  # the host's files are not in our hands
-                log.error("host not checked", why=str(fault), exc_info=True)
+                notes += await asyncio.to_thread(check)
+            except Exception as error:  # the host's files can contain anything
+                log.error("host not checked", why=str(error), exc_info=True)
         notes += self._compared()
-        skewed = self._clock.note(self._skew())
-        found = tuple([*notes, skewed] if skewed else notes)
-        moved, self.notes = found != self.notes, found
-        if moved:
+        clock_note = self._clock.note(self._skew())
+        all_notes = tuple([*notes, clock_note] if clock_note else notes)
+        changed, self.notes = all_notes != self.notes, all_notes
+        if changed:
             self._told()

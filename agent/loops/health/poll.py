@@ -1,4 +1,4 @@
-"""The loop that reports this host's health."""
+"""The loop that polls this host's multipath health and publishes it to the cluster."""
 
 import asyncio
 import time
@@ -48,15 +48,16 @@ from store.replica.audit_user import person_of
 from store.replica.clocks import parse_dot
 
 BOOT_SECONDS = 120.0
-"""So soon after the host's boot nothing is learned, and nothing that was not there yet is missing: paths come up one by one. Without a
-learning time this is not waited for either.
+"""The grace period after boot, while paths come up one by one. No baseline is learned, and nothing that has yet to appear is missing.
+
+There is no grace period if the learning window is zero.
 """
 
 log = structlog.get_logger("host")
 
 
 class PollLoop:
-    """Looks at the host in a steady rhythm, and at once when it is asked to."""
+    """Loop that polls the host at a fixed interval, and immediately when woken."""
 
     def __init__(
         self,
@@ -74,10 +75,11 @@ class PollLoop:
         readings: Readings | None = None,
         uptime: Callable[[], float] = lambda: boottime_ms() / 1000,
     ) -> None:
-        """`storages(cells)` adds to a poll's cells what stands on the maps, and the cells of this node's storages.
+        """Create the loop. `storages(cells)` adds the users of each map and the cells of this node's storages to a poll.
 
-        `looks` are looked at now and then (see HostChecks), and so are the iSCSI `initiators` of a real host. `skew()` says how far other
-        nodes' wall clocks are ahead, `uptime()` gives the seconds since the host's boot.
+        `checks` run periodically (see `PeriodicChecks`), as does the `initiators` check on a real host. `clock_offsets()` returns
+        the peers'
+        clock offsets, and `uptime()` the seconds since boot.
         """
         self.collector = HealthCollector(
             client,
@@ -97,11 +99,11 @@ class PollLoop:
         self._cells: list[Cell] = []
         self._polled: Sequence[Cell] = ()
         self._told: tuple[ConfigView, list[Cell]] | None = None
-        """What the last poll told, and by which configuration; None during a poll."""
+        """The configuration that the last poll used and the cells that it published. None during a poll."""
         self._steady = Steady()
         self._reached = reach_cell(self._steady.reach, time.time())
         self._facts: tuple[object, dict[str, Any]] = (None, {})
-        """The detail of the node's facts, after what it was made from: one that stays the same object is not looked into again."""
+        """The inputs and the resulting detail of the facts cell. Reusing the same object lets later steps skip it."""
         self._peer_sizes = PeerSizes()
         self._remembered = RememberedPaths()
         self._regained = RegainedPaths(records, self.collector.adopt, time.monotonic)
@@ -111,7 +113,7 @@ class PollLoop:
         self._slow_boot = SlowBoot()
         self._took = 0.0
         self._whole: set[str] = set()
-        """The maps that apply waits for and that had all their paths at the last poll."""
+        """The maps that apply is waiting for and that had all their paths at the last poll."""
         self._initiators = initiators
         self._checks = (
             HostChecks([*looks, initiators.look], skew, state.poll.set, compared=initiators.notes)
@@ -121,30 +123,30 @@ class PollLoop:
         self._kernel = KernelWatch(state.poll.set, lambda: self._took) if state.settings.udev == "auto" else None
 
     def attach(self, runner: Runner) -> None:
-        """Give it the runner that the health goes to."""
+        """Set the runner to which health is published."""
         self._runner = runner
 
     def news(self, change: Publish) -> None:
-        """Take note of lives of other nodes that begin, and answer at once who asks what is remembered of it."""
+        """Track new incarnations of peers, and poll immediately if a peer asks for its baselines."""
         if change.health and self._remembered.look(self._engine.exchange.streams, self._state.name, change.health):
             self._state.poll.set()
 
     def retell(self, config: ConfigView) -> None:
-        """Tell how apply fares now, which has not touched the host: without a poll, if `config` changes nothing for any map's health."""
+        """Publish the outcome of an apply that left the host unchanged. Skip the poll if `config` affects no map's health."""
         if self._told is not None and self._runner is not None and self._state.outcome is not None:
             before, cells = self._told
-            excused = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # maybe by the outcome of before
-            if not excused and same_for_health(before.model, config.model) and before.expected == config.expected:
+            maps_pending = MULTIPATH_MAP in [cell.kind for cell in cells if cell.state == "pending"]  # possibly due to the old outcome
+            if not maps_pending and same_for_health(before.model, config.model) and before.expected == config.expected:
                 self._told = (config, cells)
-                fares = apply_cell(self._state.outcome, time.time())
-                place = next((place for place in reversed(range(len(cells))) if cells[place].kind == MULTIPATH_APPLY), len(cells))
-                self._runner.observe([*cells[:place], fares, *cells[place + 1 :]])
+                outcome_cell = apply_cell(self._state.outcome, time.time())
+                index = next((index for index in reversed(range(len(cells))) if cells[index].kind == MULTIPATH_APPLY), len(cells))
+                self._runner.observe([*cells[:index], outcome_cell, *cells[index + 1 :]])
                 return
         self._state.poll.set()
 
     @property
     def reach(self) -> Reach:
-        """Whom this node does not hear or reach, as it is told to others."""
+        """This node's connectivity, as it is reported to its peers."""
         return self._steady.reach
 
     async def run(self) -> None:
@@ -166,62 +168,62 @@ class PollLoop:
             await rested(self._state.poll, _rest(self._state.settings.poll_interval_ms, time.time()))
 
     def _has_recovered(self) -> bool:
-        """Whether a map that apply waits for has all its paths since this poll."""
+        """Return whether a map that apply is waiting for regained all its paths in this poll."""
         awaited = self._state.awaited
         before, self._whole = self._whole, {cell.id for cell in self._cells if cell.id in awaited and _is_whole(cell)} if awaited else set()
         return not self._whole <= before
 
     def _daemon(self) -> tuple[str, Version | None]:
-        """What tells that there is another daemon to apply to; one that is busy is the same."""
+        """Return multipathd's state and version, for detecting a different daemon. A busy daemon counts as running."""
         facts = self.collector.facts
         return "running" if facts.state == "busy" else facts.state, facts.version
 
     async def _poll(self) -> None:
-        """Observe the host once. What keeps this node from looking is no reason to show what it saw before."""
+        """Poll the host once and publish the result. If polling fails, maps become unknown instead of keeping their old state."""
         assert self._runner is not None
         self._told = None
         await self._picture.ready()
-        begun, wall, config = time.perf_counter(), time.time(), self._picture.config
+        started, wall, config = time.perf_counter(), time.time(), self._picture.config
         if not self._regained.settled:
             await self._regain()
         try:
             self._cells = await self.collector.poll()
-        except Exception as fault:  # the host's files and answers are not in our hands; the loop must go on whatever they hold
-            log.error("health not collected", why=str(fault), exc_info=not isinstance(fault, PathmeshError))
+        except Exception as error:  # the loop must survive whatever the host's files and replies contain
+            log.error("health not collected", why=str(error), exc_info=not isinstance(error, PathmeshError))
             self._cells = [not_seen(cell, NOT_COLLECTED) if cell.kind == MULTIPATH_MAP else cell for cell in self._cells]
-        cells = self._storages(self._cells) if self._cells else []  # before the first whole poll nobody knows which maps there are
+        cells = self._storages(self._cells) if self._cells else []  # the maps are unknown until the first complete poll
         cells = self._slow_boot.excuse(cells, booting=self._booting(self._picture.config))
-        told = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
-        told += [self._reach_cell(), *self._offers(), *self._state.more_cells]
-        self._runner.observe(self._dated(told, wall))
-        self._told = (config, told) if config is self._picture.config else None
-        self._took = time.perf_counter() - begun
+        report = [self._with_agent(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
+        report += [self._reach_cell(), *self._offers(), *self._state.more_cells]
+        self._runner.observe(self._dated(report, wall))
+        self._told = (config, report) if config is self._picture.config else None
+        self._took = time.perf_counter() - started
 
     def _dated(self, cells: list[Cell], wall: float) -> list[Cell]:
-        """A map at rest keeps its cell, and that its time. Where that is told otherwise than at the last poll, it was observed now."""
+        """Set `observed_at` to this poll's time on map cells that differ from the last poll. Unchanged maps keep their time."""
         fresh, self._polled = renewed(self._polled, cells), cells
         old = {cell.key for cell in (cells if fresh is None else fresh) if cell.kind == MULTIPATH_MAP and cell.observed_at < wall}
         return [msgspec.structs.replace(cell, observed_at=wall) if cell.key in old else cell for cell in cells] if old else cells
 
-    # -- what was learned ---------------------------------------------------------------------------------------------
+    # -- baselines ----------------------------------------------------------------------------------------------------
 
     async def _regain(self) -> None:
-        """Ask the others for what this node had learned, if it does not know."""
+        """Ask the peers for this node's baselines if they may have been lost."""
         engine = self._engine
-        heard = engine.member is not None and engine.member.active and engine.caught_up
+        caught_up = engine.member is not None and engine.member.active and engine.caught_up
         alone = engine.member is not None and len(self._picture.config.members) <= 1
         try:
             await self._regained.step(
                 lost=engine.identity.restored or await self.collector.lost(),
                 alone=alone,
-                heard=heard,
+                heard=caught_up,
                 offers=lambda: offered(engine.exchange.streams, self._state.name),
             )
-        except PathmeshError as fault:
-            log.warning("learned paths not asked for", code=fault.code, why=fault.message)
+        except PathmeshError as error:
+            log.warning("learned paths not asked for", code=error.code, why=error.message)
 
     def _offers(self) -> list[Cell]:
-        """What this node tells for others that have lost their memory."""
+        """Return the cells that offer baselines to peers that lost their database."""
         streams = self._engine.exchange.streams
         self._remembered.look(streams, self._state.name, streams.keys())
         self._remembered.forget(self._engine.replica.registry.by_name.keys())
@@ -230,14 +232,14 @@ class PollLoop:
         return self._remembered.offers(streams, self._state.name, self._picture.heard(), time.time())
 
     def _learning(self, config: ConfigView) -> bool:
-        """Whether what is seen now may be learned."""
+        """Return whether the currently visible paths may be learned."""
         return not self._booting(config) and self._state.name not in self._picture.maintenance()
 
     def _booting(self, config: ConfigView) -> bool:
-        """Whether the host started so lately that some of its paths may still come up."""
+        """Return whether the host booted so recently that paths may still be coming up."""
         return config.model.settings.learn_window_seconds > 0 and self._uptime() < BOOT_SECONDS
 
-    # -- what the rest of the node knows ------------------------------------------------------------------------------
+    # -- inputs from the rest of the agent ----------------------------------------------------------------------------
 
     def _reach_cell(self) -> Cell:
         before = self._steady.reach
@@ -263,30 +265,30 @@ class PollLoop:
         )
 
     def _peers(self) -> frozenset[str]:
-        """The other nodes whose word is to be compared with this one's: it is fresh, and they are not at work on their paths."""
+        """Return the peers to compare path counts with: those that have fresh reports and are not in maintenance."""
         return frozenset(self._picture.heard()).difference(self._picture.maintenance(), [self._state.name])
 
     def _with_agent(self, facts: Cell) -> Cell:
-        """The node's facts with what the agent adds to them: its feature level, whether it asks for its paths, what it cannot hear."""
-        heard = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
-        notes = [*self._checks.notes, *heard, *self._state.more_notes]
+        """Return the facts cell extended with the agent's own data: notes, feature level, version, initiators and baseline request."""
+        uevent_notes = [self._kernel.note] if self._kernel is not None and self._kernel.note else []
+        notes = [*self._checks.notes, *uevent_notes, *self._state.more_notes]
         initiators = self._initiators.names if self._initiators is not None else ()
-        grounds = (facts.detail, notes, initiators, self._regained.asking, feature_level.LEVEL)
-        if grounds != self._facts[0]:
-            told = facts.read(NodeFacts)
+        inputs = (facts.detail, notes, initiators, self._regained.asking, feature_level.LEVEL)
+        if inputs != self._facts[0]:
+            node_facts = facts.read(NodeFacts)
             detail = msgspec.structs.replace(
-                told,
-                notes=[*told.notes, *notes],
+                node_facts,
+                notes=[*node_facts.notes, *notes],
                 level=feature_level.LEVEL,
                 version=__version__,
                 asks_for_paths=self._regained.asking or UNSET,
                 initiators=initiators or UNSET,
             )
-            self._facts = (grounds, detail.told())
+            self._facts = (inputs, detail.told())
         return msgspec.structs.replace(facts, detail=self._facts[1])
 
     def _note_allowed(self, config: ConfigView) -> None:
-        """Since when each LUN is allow-listed; what was so at the start has been for long."""
+        """Track when each LUN entered the allow-list. LUNs that were listed at startup count as listed long ago."""
         if config.model is self._allowed_by:
             return
         allowed, self._allowed_by = config.model.enabled, config.model
@@ -295,24 +297,24 @@ class PollLoop:
             self._allowed_since = {wwid: self._allowed_since.get(wwid, now) for wwid in allowed}
 
     def _acceptances(self, config: ConfigView) -> dict[str, Acceptance]:
-        """This node's, each with its end by this node's clock. One without `since` tells no length, and ends at its wall time."""
-        prefix, found = f"ack/{self._state.name}/", {}
+        """Return this node's acceptances with local expiry times. One without `since` has no duration, and expires as written."""
+        prefix, acceptances = f"ack/{self._state.name}/", {}
         person = cache(lambda dot: person_of(self._engine.replica.signed(parse_dot(dot))))  # one edit may accept a thousand LUNs
         for key, (dot, options) in config.acks.items():
             if key.startswith(prefix):
                 acceptance = msgspec.structs.replace(acceptance_of(options, dot), person=person(dot) or msgspec.UNSET)
-                if (term := self._picture.terms.here(key, options)) is not None:
-                    acceptance = msgspec.structs.replace(acceptance, expires=term.expires)
-                found[key.removeprefix(prefix)] = acceptance
-        return found
+                if (period := self._picture.terms.here(key, options)) is not None:
+                    acceptance = msgspec.structs.replace(acceptance, expires=period.expires)
+                acceptances[key.removeprefix(prefix)] = acceptance
+        return acceptances
 
 
 def _rest(interval_ms: int, wall: float) -> float:
-    """The seconds until the next steady poll. It falls on a tick, unless what it finds might then have to wait for its turn to be sent."""
+    """Return the seconds until the next regular poll. Align it with a tick, unless the push rate limit could then delay its result."""
     return until_mark(interval_ms, wall) if interval_ms >= PUSH_GAP_MS + TICK_MS else interval_ms / 1000
 
 
 def _is_whole(cell: Cell) -> bool:
-    """Whether a map is there and all its paths are usable."""
+    """Return whether a map exists and all its paths are usable."""
     paths = cell.read(MapDetail).paths if cell.kind == MULTIPATH_MAP else no_paths()
     return paths["usable"] == paths["visible"] > 0

@@ -1,8 +1,8 @@
-"""Looks at the host as soon as the kernel says that something moved.
+"""Triggering of health polls by kernel uevents.
 
-The first event is answered at once, a storm of them by one look in a while, and the last one by a second look a moment later: the daemon
-hears of it when this node does, and needs that moment itself. The steady rhythm goes on beside it, as the net below: alone while the kernel
-cannot be heard, which is tried again and again.
+The first event triggers a poll immediately, and a burst of events is rate-limited. One more poll follows shortly after the last
+event, because multipathd receives the event at the same time and needs a moment to process it. Regular polling continues as a
+fallback. If the uevent monitor fails, it is reopened with exponential backoff.
 """
 
 import asyncio
@@ -15,25 +15,25 @@ from store.codes.host import NO_KERNEL_EVENTS
 from store.errors import UnavailableError
 
 GAP_SECONDS = 0.2
-"""Looks that events bring about are at least so far apart,"""
+"""The minimum interval between event-triggered polls."""
 WORK_SHARE = 4
-"""and so many times as long as a look took."""
+"""Event-triggered polls are also at least this many poll durations apart."""
 SETTLE_SECONDS = 0.4
-"""How long after the last event it is looked once more."""
+"""The delay of the trailing poll after the last event."""
 RETRY_SECONDS = 1.0
-"""How long after the kernel could not be heard it is tried again; twice as long after each further time,"""
+"""The initial delay before a failed monitor is reopened. It doubles with each further failure."""
 LONGEST_RETRY_SECONDS = 300.0
 LASTING_SECONDS = 60.0
-"""unless it could be heard for so long meanwhile."""
+"""A monitor that worked for this long resets the backoff."""
 
 log = structlog.get_logger("host")
 
 
 class Coalesced:
-    """Does something at once at the first of many calls, then at most once a gap, and once more when they have ceased."""
+    """Rate limiter that calls `action` on the first trigger, then at most once per `gap()`, and once more after the last trigger."""
 
-    def __init__(self, act: Callable[[], None], gap: Callable[[], float], settle: float = SETTLE_SECONDS) -> None:
-        self._act = act
+    def __init__(self, action: Callable[[], None], gap: Callable[[], float], settle: float = SETTLE_SECONDS) -> None:
+        self._act = action
         self._gap = gap
         self._settle = settle
         self._next = 0.0
@@ -41,7 +41,7 @@ class Coalesced:
         self._timer: asyncio.TimerHandle | None = None
 
     def news(self) -> None:
-        """Something moved."""
+        """Request a call of the action."""
         self._again = True
         loop = asyncio.get_running_loop()
         if loop.time() >= self._next:
@@ -50,7 +50,7 @@ class Coalesced:
             self._at(self._next)
 
     def close(self) -> None:
-        """Do nothing any more."""
+        """Cancel the scheduled call."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -65,7 +65,7 @@ class Coalesced:
             self._at(now + max(gap, self._settle))
 
     def _at(self, when: float) -> None:
-        """Act at that time of the loop's clock, unless it is to be sooner."""
+        """Schedule the action at this loop time, unless it is already scheduled earlier."""
         if self._timer is not None and self._timer.when() <= when:
             return
         self.close()
@@ -73,68 +73,68 @@ class Coalesced:
 
 
 class KernelWatch:
-    """Calls `moved()` for the kernel's events. `note` says why it does not, empty if it does or is switched off.
+    """Listener that calls `on_event()` for kernel uevents. `note` explains why it is not working, and is otherwise empty.
 
-    `took()` gives the seconds that the last look took; `retry` is how soon it is tried again.
+    `poll_duration()` returns the seconds that the last poll took. `retry` is the initial retry delay.
     """
 
     def __init__(
         self,
-        moved: Callable[[], None],
-        took: Callable[[], float] = lambda: 0.0,
+        on_event: Callable[[], None],
+        poll_duration: Callable[[], float] = lambda: 0.0,
         *,
         opening: Callable[[], KernelMonitor] = open_monitor,
         retry: float = RETRY_SECONDS,
     ) -> None:
         self.note = ""
-        self._coalesced = Coalesced(moved, lambda: max(GAP_SECONDS, WORK_SHARE * took()))
+        self._coalesced = Coalesced(on_event, lambda: max(GAP_SECONDS, WORK_SHARE * poll_duration()))
         self._opening = opening
         self._retry = retry
 
     async def run(self) -> None:
-        """Hear the kernel until cancelled."""
+        """Listen for uevents until cancelled."""
         loop, wait = asyncio.get_running_loop(), self._retry
         try:
             while True:
-                begun = loop.time()
-                why = await self._hear()
-                if loop.time() - begun >= LASTING_SECONDS:
+                started = loop.time()
+                reason = await self._hear()
+                if loop.time() - started >= LASTING_SECONDS:
                     wait = self._retry
-                self._say(f"{NO_KERNEL_EVENTS}: {why}; the steady rhythm alone finds what moved")
+                self._say(f"{NO_KERNEL_EVENTS}: {reason}; the steady rhythm alone finds what moved")
                 await asyncio.sleep(wait)
                 wait = min(2 * wait, LONGEST_RETRY_SECONDS)
         finally:
             self._coalesced.close()
 
     async def _hear(self) -> str:
-        """Hear the kernel as long as it can be heard; returns why not."""
+        """Listen until the monitor fails, and return the reason."""
         try:
             monitor = await asyncio.to_thread(self._opening)
-        except UnavailableError as fault:
-            return fault.message
-        except Exception as fault:  # a library of the host's does that: what it fails with is not in our hands
+        except UnavailableError as error:
+            return error.message
+        except Exception as error:  # this calls a host library, which can raise anything
             log.error("the kernel's events cannot be heard", exc_info=True)
-            return f"{type(fault).__name__}: {fault}"
+            return f"{type(error).__name__}: {error}"
         loop, failed = asyncio.get_running_loop(), asyncio.get_running_loop().create_future()
 
         def readable() -> None:
             try:
                 if heard(monitor):
                     self._coalesced.news()
-            except Exception as fault:  # as above
-                loop.remove_reader(number)
-                failed.set_result((isinstance(fault, OSError) and fault.strerror) or f"{type(fault).__name__}: {fault}")
+            except Exception as error:  # as above
+                loop.remove_reader(fd)
+                failed.set_result((isinstance(error, OSError) and error.strerror) or f"{type(error).__name__}: {error}")
 
-        number = monitor.fileno()
-        loop.add_reader(number, readable)
+        fd = monitor.fileno()
+        loop.add_reader(fd, readable)
         self._say("")
         try:
             return f"the kernel's events cannot be heard any more: {await failed}"
         finally:
-            loop.remove_reader(number)
+            loop.remove_reader(fd)
 
     def _say(self, note: str) -> None:
-        """Take the note; a look tells it, and finds what moved while nothing was heard."""
+        """Set the note and trigger a poll, which publishes the note and picks up changes that were missed meanwhile."""
         if note != self.note:
             self.note = note
             log.warning(note) if note else log.info("the kernel's events are heard again")

@@ -1,4 +1,4 @@
-"""What somebody asks this node to do with a storage: activate, deactivate, make a volume group. One thing at a time."""
+"""Storage operations that an admin requests on this node: activate, deactivate, and create a volume group. They run one at a time."""
 
 import asyncio
 import os
@@ -44,32 +44,37 @@ from store.health.cells import MULTIPATH_MAP
 from store.health.matrix import Reporter
 
 _NAMED = 4
-"""Nodes and devices that a message names."""
+"""The maximum number of nodes or devices that a message lists."""
 
 log = structlog.get_logger("host")
 
 
 class StorageActs:
-    """The acts of one node; `root` is where its /dev and /sys are."""
+    """The storage operations of one node. `root` contains its /dev and /sys."""
 
-    def __init__(self, name: str, picture: Picture, loop: StorageLoop, in_use: InUse, knowledge: Knowledge, root: Path = Path("/")) -> None:
+    def __init__(
+        self, name: str, picture: Picture, loop: StorageLoop, in_use: InUse, removal_gate: Knowledge, root: Path = Path("/")
+    ) -> None:
         self._name = name
         self._picture = picture
         self._loop = loop
         self._in_use = in_use
-        self._knowledge = knowledge
+        self._knowledge = removal_gate
         self._root = root
         self._one_at_a_time = asyncio.Lock()
 
     async def activate(
         self, storage_id: str, volumes: Sequence[str] = (), *, everything: bool = False, dry_run: bool = False
     ) -> dict[str, Any]:
-        """Make a storage, or some of its volumes, ready for use on this node; returns what is ready.
+        """Make a storage, or some of its volumes, ready for use on this node, and return what is ready.
 
-        The volumes of a storage of maps that are expected on this node are checked, or those that are named: each device must be there and
-        be the map of its LUN, with paths to one disk. Of a volume group the logical volumes that are named are activated. All of them are
-        only where the group is certainly for this node alone, or if `everything` says so: on another node they may be in use. `dry_run`
-        only looks.
+        For a storage of maps, verify the given volumes, or else all that are expected on this node. Each device must exist, be the
+        map of its LUN, and have paths to only one disk.
+
+        For a volume group, activate the given logical volumes. Activating all of them requires `everything`, or a group that is
+        certainly exclusive to this node, because other nodes may be using them.
+
+        With `dry_run`, only run the checks.
         """
         if volumes and everything:
             raise UsageError("volumes are named, and all are asked for: one of the two", code="malformed")
@@ -84,15 +89,15 @@ class StorageActs:
             named = [wwid for volume in volumes for wwid in chosen_volumes(model, storage, volume)]
             expected = self._picture.config.expected
             wanted = named or [wwid for wwid in chosen_volumes(model, storage, None) if self._name in expected[wwid].nodes]
-            found = [
+            ready = [
                 {"volid": f"{storage_id}:{wwid}", "wwid": wwid, "path": await asyncio.to_thread(check_device, wwid, self._root)}
                 for wwid in dict.fromkeys(wanted)
             ]
-            for volume in found:
+            for volume in ready:
                 self._check_whole(volume["wwid"])
             if not dry_run:
                 self._loop.wake(anew=True)
-            return {"storage": storage_id, "node": self._name, "volumes": found, "dry_run": dry_run}
+            return {"storage": storage_id, "node": self._name, "volumes": ready, "dry_run": dry_run}
 
     async def _activate_group(
         self, model: Model, storage: Storage, volumes: Sequence[str], *, everything: bool, dry_run: bool
@@ -116,7 +121,7 @@ class StorageActs:
         return {**answer, "elsewhere": elsewhere, "dry_run": dry_run}
 
     async def deactivate(self, storage_id: str, volumes: Sequence[str] = ()) -> dict[str, Any]:
-        """Deactivate logical volumes of an `lvm` storage on this node, all if none is named; LVM refuses those that are open."""
+        """Deactivate the given logical volumes of an `lvm` storage on this node, or all of them. LVM refuses open volumes."""
         storage = self._picture.config.model.storages.get(storage_id)
         if storage is None:
             raise UsageError(f"there is no storage {storage_id[:80]!r}", code="not-found", hint="see `pathmesh storage ls`")
@@ -133,9 +138,9 @@ class StorageActs:
         return {"storage": storage_id, "node": self._name, "vg": group, "volumes": list(names), "active": False}
 
     async def create_group(self, storage_id: str, *, dry_run: bool, ignored: Collection[str] = (), reason: str = "") -> dict[str, Any]:
-        """Make the volume group of an `lvm` storage on the map of its base, once everything speaks for it; `dry_run` only looks.
+        """Create the volume group of an `lvm` storage on the map of its base LUN, if all checks pass. `dry_run` only runs the checks.
 
-        `ignored` are nodes of which somebody made sure that they do not use the LUN: it does not matter that they are not heard.
+        `ignored` lists nodes that may be unreachable, because an admin has verified that they do not use the LUN.
         """
         async with self._one_at_a_time:
             model, storage = self._chosen(storage_id)
@@ -147,31 +152,31 @@ class StorageActs:
             await self._check_caught_up()
             device = await asyncio.to_thread(check_device, wwid, self._root)
             report = await lvm.report()
-            check_creation(report, wwid, group, ())  # what LVM knows says more than that something is there
+            check_creation(report, wwid, group, ())  # first, because LVM's report gives more specific errors
             if os.path.lexists(self._root / "dev" / group):
                 message = f"there is something else at /dev/{group}, where the volumes of the group {group} would be: LVM refuses the name"
                 raise UsageError(message, code="vg-exists", hint=f"choose another `vgname`: pathmesh storage set {storage_id} vgname=NAME")
-            if why := await self._in_use.reason(wwid, model.luns[wwid].alias or ""):
-                raise UsageError(f"the LUN {wwid} is in use on this node: {why}", code="in-use", hint="choose another LUN, or free it")
+            if usage := await self._in_use.reason(wwid, model.luns[wwid].alias or ""):
+                raise UsageError(f"the LUN {wwid} is in use on this node: {usage}", code="in-use", hint="choose another LUN, or free it")
             check_creation(report, wwid, group, await lvm.signatures(device))
-            always_by_itself = not await lvm.knows_autoactivation()
-            # All that took its time, in which anything may have happened: what can be asked at once is asked again.
+            always_autoactivates = not await lvm.knows_autoactivation()
+            # The checks above are slow, and the state may have changed meanwhile. Repeat the fast ones.
             await self._check_caught_up()
             if self._place(storage_id) != (group, wwid):
                 message = f"the storage {storage_id} was changed while its LUN was looked at"
                 raise UsageError(message, code="changed-meanwhile", hint="look at it, and begin anew: pathmesh storage ls")
             self._check_elsewhere(storage, wwid, ignored)
             shared = bool(self._others(*self._chosen(storage_id)))
-            by_itself = always_by_itself or not shared
+            autoactivate = always_autoactivates or not shared
             if not dry_run:
                 log.info("volume group begun", storage=storage_id, group=group, device=device, ignored=sorted(ignored), reason=reason)
                 try:
-                    await lvm.create(group, device, by_itself=by_itself)
+                    await lvm.create(group, device, by_itself=autoactivate)
                 finally:
                     self._loop.wake(anew=True)
                 log.info("volume group made", storage=storage_id, group=group, device=device)
         answer = {"storage": storage_id, "node": self._name, "vg": group, "wwid": wwid, "path": device, "dry_run": dry_run}
-        return {**answer, "autoactivation": by_itself, "warnings": [_activated_by_itself(group)] if shared and by_itself else []}
+        return {**answer, "autoactivation": autoactivate, "warnings": [_activated_by_itself(group)] if shared and autoactivate else []}
 
     # -- checks -------------------------------------------------------------------------------------------------------
 
@@ -180,7 +185,7 @@ class StorageActs:
         return model, usable_storage(model, storage_id, self._name)
 
     def _place(self, storage_id: str) -> tuple[str, str]:
-        """The volume group of a storage and the WWID of its base, on which it could be made now as far as this node's own state goes."""
+        """Return the storage's volume group and base WWID, after checking that the local state allows creating the group."""
         model, storage = self._chosen(storage_id)
         group, wwid = _group_of(storage), base_map(model, storage)
         self._lvm()
@@ -189,7 +194,7 @@ class StorageActs:
         return group, wwid
 
     async def _caught_up(self) -> bool:
-        """Whether this node knows all that decides who else may use a LUN."""
+        """Return whether this node has all the configuration that determines which other nodes may use a LUN."""
         return self._knowledge.held() is None and await self._knowledge.suffices(self._picture.config)
 
     async def _check_caught_up(self) -> None:
@@ -198,22 +203,22 @@ class StorageActs:
             raise UnavailableError(message, code=NOT_CAUGHT_UP)
 
     def _others(self, model: Model, storage: Storage) -> frozenset[str]:
-        """The other nodes that a storage is for. Guests of one that has left may still run there: it counts until it is retired."""
+        """Return the storage's other nodes. A node that left counts until it is retired, because its guests may still be running."""
         return nodes_of(storage, model, self._picture.node_names()) - {self._name}
 
     async def _check_alone(self, storage: Storage, model: Model, group: str) -> None:
-        """Whether a group is certainly for this node alone."""
+        """Raise UsageError unless the volume group is certainly exclusive to this node."""
         others = self._others(model, storage)
         if not others and await self._caught_up():
             return
-        what = (
+        detail = (
             f"is for other nodes too ({listed(sorted(others), _NAMED)})" if others else "may be for other nodes that are not known here yet"
         )
         hint = f"name those that are needed here: pathmesh storage activate {storage.id} VOLUME…; all of them: --all"
-        raise UsageError(f"the volume group {group} {what}, which may use its volumes", code="shared-group", hint=hint)
+        raise UsageError(f"the volume group {group} {detail}, which may use its volumes", code="shared-group", hint=hint)
 
     def _lvm(self) -> Lvm:
-        """This host's LVM, if nothing here can make it hang."""
+        """Return the LVM interface. Raises UnavailableError if LVM is not used on this host or might hang."""
         if self._loop.lvm is None:
             raise UnavailableError("this node does not use the host's storage tools", code=STORAGE_TOOLS_OFF)
         if not self._loop.polled:
@@ -231,13 +236,13 @@ class StorageActs:
         return self._loop.lvm
 
     def _check_agreed(self, storage: Storage, wwid: str) -> None:
-        """Nothing is written while the sections that say where are in conflict: what holds now may be what nobody wanted."""
+        """Refuse to write while a relevant section is in conflict, because the current winner may not be the intended value."""
         sections = {STORAGE_PREFIX + storage.id, WWID_PREFIX + wwid, *([STORAGE_PREFIX + storage.base[0]] if storage.base else [])}
         for key in sorted(sections.intersection(self._picture.config.conflicts)):
             raise ConflictOpen(key)
 
     def _check_paths(self, wwid: str) -> None:
-        """What this node last saw of the map: nothing is written on one whose state is not known, or that has no usable path."""
+        """Refuse to write to a map whose last polled state is unknown or that has no usable path."""
         cell = self._picture.cell(self._name, MULTIPATH_MAP, wwid)
         if cell is None or cell.state == "missing" or (cell.state == "pending" and not cell.read(MapDetail).path_list):
             raise UnavailableError(f"there is no map of the LUN {wwid} on this node", code=DEVICE_MISSING)
@@ -250,39 +255,39 @@ class StorageActs:
         self._check_whole(wwid)
 
     def _check_whole(self, wwid: str) -> None:
-        """Whether the paths of a map lead to one disk, or did when that was known last: what is written on two at once is lost on both."""
+        """Verify that all paths of a map led to one disk when last known. Writes that are split between two disks corrupt both."""
         cell = self._picture.cell(self._name, MULTIPATH_MAP, wwid)
-        found = faults(cell) if cell is not None else None
-        if found is None:
+        codes = faults(cell) if cell is not None else None
+        if codes is None:
             message = f"the state of the LUN {wwid} was not known yet since the agent's start"
             raise UnavailableError(message, code=MAP_UNKNOWN)
-        if MERGED_LUNS in found:
+        if MERGED_LUNS in codes:
             message = f"the map of the LUN {wwid} has paths to different disks"
             hint = "two LUNs have one WWID, or a path led to another LUN before: pathmesh node maps"
             raise UnavailableError(message, code=MERGED_LUNS, hint=hint)
 
     def _check_elsewhere(self, storage: Storage, wwid: str, ignored: Collection[str]) -> None:
-        """What the other nodes say of the LUN: it is one disk for all of them, and who says nothing may use it."""
+        """Verify that no other node uses the shared LUN. A node that does not report its usage might be using it."""
         for node in sorted(set(ignored) - (set(self._picture.node_names()) - {self._name})):
             raise UsageError(f"node {node[:80]!r}: there is no such other node", code="unknown-node", hint="see `pathmesh node ls`")
-        found = users_elsewhere(self._picture, self._name, wwid, ignored)
-        for node, uses in found.used.items():
+        usage = users_elsewhere(self._picture, self._name, wwid, ignored)
+        for node, uses in usage.used.items():
             hint = "choose another LUN, or free it there"
             raise UsageError(f"the LUN {wwid} is in use on {node}: {', '.join(uses[:3])}", code="in-use-elsewhere", hint=hint)
         if node := group_elsewhere(self._picture, self._name, storage.id, ignored):
             message = f"{node} has a volume group {storage.options['vgname']} already, which is not to be seen here"
             raise UsageError(message, code="vg-exists", hint=f"pathmesh storage status {storage.id}; choose another `vgname`")
-        if found.unknown:
-            why = listed([f"{node}: {reason}" for node, reason in sorted(found.unknown.items())], _NAMED)
-            message = f"it is not known whether other nodes use the LUN {wwid}: {why}"
-            options = " ".join(f"--ignore-node {node}" for node in sorted(found.unknown)[:_NAMED])
+        if usage.unknown:
+            reasons = listed([f"{node}: {reason}" for node, reason in sorted(usage.unknown.items())], _NAMED)
+            message = f"it is not known whether other nodes use the LUN {wwid}: {reasons}"
+            options = " ".join(f"--ignore-node {node}" for node in sorted(usage.unknown)[:_NAMED])
             hint = f"bring them back; or make sure that they do not use it, and say so: {options}"
             raise UnavailableError(message, code=USERS_UNKNOWN, hint=hint)
 
     def _check_group(self, storage: Storage, model: Model, report: Report) -> None:
-        """Whether the group may be activated: it is there once, whole, on maps, and each of them leads to one disk."""
-        on = {node: group.on for node, group in groups_elsewhere(self._picture, self._name, storage.id).items()}
-        group, members = activatable(storage, model, report, self._loop.readable, on)
+        """Verify that the group can be activated: it is unique, complete and on maps, and each map leads to a single disk."""
+        remote_luns = {node: group.on for node, group in groups_elsewhere(self._picture, self._name, storage.id).items()}
+        group, members = activatable(storage, model, report, self._loop.readable, remote_luns)
         if self._loop.old:
             message = f"what this node knows of the volumes of {group.name} is old: a look at its devices fails, or does not end"
             raise UnavailableError(message, code=STORAGES_NOT_LOOKED_AT)
@@ -295,14 +300,17 @@ class StorageActs:
 
 
 def _activated_by_itself(group: str) -> dict[str, str]:
-    """What there is to do by hand where LVM cannot leave a group alone that several nodes have."""
+    """Return the warning for a shared volume group whose autoactivation this LVM version cannot disable."""
     entry = TABLE[SHARED_AUTOACTIVATION]
     hint = advice(SHARED_AUTOACTIVATION, VG=group)
     return {"code": SHARED_AUTOACTIVATION, "severity": entry.severity, "message": f"{group}: {entry.words}", "hint": hint}
 
 
 def _group_of(storage: Storage) -> str:
-    """The volume group of an `lvm` storage. UsageError `missing-option`: LVM takes no name for all groups."""
+    """Return the volume group of an `lvm` storage.
+
+    Raises UsageError `missing-option` if there is none, because LVM treats a missing name as all groups.
+    """
     group = storage.options.get("vgname", "")
     if not group:
         hint = f"pathmesh storage set {storage.id} vgname=NAME"

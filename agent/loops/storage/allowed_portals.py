@@ -1,8 +1,10 @@
-"""The iSCSI portals that this node may log in at, and its note of them.
+"""The iSCSI portals at which this node may log in, and their durable record.
 
-Noted is what admins' edits name: an editor may change the storage afterwards, and the admin's edit is collected then. Noted is also what
-the configuration named before this node told admins from editors, so that an upgrade takes no LUN from a host: what is stored at the first
-start, for the host may boot while no peer answers, and what it names when this node first has all of it.
+Portals that an admin's edit names are recorded, because an editor may change the storage later and the admin's edit is then compacted away.
+
+Portals that were configured before this node distinguished admins from editors are recorded too, so that an upgrade removes no LUN
+from a host. They are imported twice: at the first start, because the host may boot while no peer is reachable, and when the node
+first has the complete configuration.
 """
 
 import asyncio
@@ -29,33 +31,33 @@ from store.replica.edits import SignedEdit, decode_edit
 AGAIN_SECONDS = 10.0
 AT_REST_SECONDS = 60.0
 RECORD_KIND = "iscsi.portals"
-"""An empty record for each portal, and these two once the configuration's portals were taken:"""
+"""The record kind. It has one empty record per portal, and the two markers below for the two imports."""
 _STARTED, _WHOLE = "started", "whole"
 
 log = structlog.get_logger("host")
 
 
 class AllowedPortals:
-    """Those of one node; `networks` are from its settings."""
+    """The allowed portals of one node. `networks` comes from its settings."""
 
-    def __init__(self, networks: Collection[str], records: Records, picture: Picture, engine: Engine, knowledge: Knowledge) -> None:
+    def __init__(self, networks: Collection[str], records: Records, picture: Picture, engine: Engine, removal_gate: Knowledge) -> None:
         self._networks = networks
         self._records = records
         self._picture = picture
         self._engine = engine
-        self._knowledge = knowledge
+        self._knowledge = removal_gate
         self._noted: set[str] = set()
         self._stored: frozenset[str] | None = None
         self._read: Vector = {}
-        """The edits that were looked through."""
+        """The vector clock of the edits that have been scanned."""
         self._decisions = {key for key in engine.replica.fold if key.startswith(PORTAL_PREFIX)}
-        """Their keys: no write is to walk through all."""
+        """The keys of explicit portal decisions, indexed so that a write need not scan all keys."""
         self._moved = asyncio.Event()
         self._note_soon = AfterQuiet(self._moved.set)
         self._one_at_a_time = asyncio.Lock()
 
     def news(self, change: Publish) -> None:
-        """Look through new edits at once: they may be collected soon."""
+        """Scan new edits immediately, because they may soon be compacted."""
         self._decisions.update(key for key in change.keys if key.startswith(PORTAL_PREFIX))
         if any(key.startswith((STORAGE_PREFIX, CONFIRMED_KEY)) for key in change.keys):
             self._read_edits()
@@ -64,11 +66,11 @@ class AllowedPortals:
             self._note_soon.ask()
 
     def known(self) -> Allowed | None:
-        """What is allowed; None in the first moment, before the note is read."""
+        """Return the allowed portals without I/O, or None if the records have not been loaded yet."""
         return self._allowed() if self._stored is not None else None
 
     async def current(self) -> Allowed:
-        """What is allowed, with the note brought up to date. Raises PathmeshError if that cannot be read."""
+        """Update the records and return the allowed portals. Raises PathmeshError if the records cannot be read."""
         async with self._one_at_a_time:
             await self._picture.ready()
             config = self._picture.config
@@ -79,7 +81,7 @@ class AllowedPortals:
             named = login_portals(config.model.storages.values())
             if _STARTED not in self._noted:
                 self._noted |= {_STARTED, *named}
-            config = self._picture.config  # whether this node has all is asked of this moment
+            config = self._picture.config  # the completeness check must use the current configuration
             if _WHOLE not in self._noted and self._knowledge.held() is None and await self._knowledge.suffices(config):
                 self._noted |= {_WHOLE, *login_portals(config.model.storages.values())}
             self._noted -= self._fallen() - named
@@ -89,26 +91,26 @@ class AllowedPortals:
             return self._allowed()
 
     async def run(self) -> None:
-        """Keep the note until cancelled, also where nobody logs in."""
+        """Keep the records up to date until cancelled, even on a host that never logs in."""
         while True:
             self._moved.clear()
             done = False
             try:
                 await self.current()
                 done = _WHOLE in self._noted and frozenset(self._noted) == self._stored
-            except PathmeshError as fault:
-                log.error("allowed portals not read", code=fault.code, why=fault.message)
+            except PathmeshError as error:
+                log.error("allowed portals not read", code=error.code, why=error.message)
             await woken(self._moved, AT_REST_SECONDS if done else AGAIN_SECONDS)
 
     async def _store(self, stored: frozenset[str]) -> None:
-        """A full disk keeps no host from its LUNs: it is tried again."""
+        """Save the recorded portals. A failure is logged and retried later, so that a full disk does not block logins."""
         noted = frozenset(self._noted)
         if noted == stored:
             return
         try:
             await self._records.change(RECORD_KIND, dict.fromkeys(noted - stored, b""), stored - noted)
-        except PathmeshError as fault:
-            log.error("allowed portals not noted", code=fault.code, why=fault.message)
+        except PathmeshError as error:
+            log.error("allowed portals not noted", code=error.code, why=error.message)
         else:
             self._stored = noted
 
@@ -121,14 +123,14 @@ class AllowedPortals:
     def _read_edits(self) -> None:
         replica = self._engine.replica
         raws = replica.raws() if replica.behind(self._read) else replica.since(self._read, replica.log_bytes)[0]
-        for signed in (decode_edit(raw) for raw in raws if b"portals" in raw):  # few have the word, and decoding all takes long
+        for signed in (decode_edit(raw) for raw in raws if b"portals" in raw):  # few edits match, and decoding all is slow
             author = replica.author(signed)
             if author is not None and author.role is Role.ADMIN and not replica.is_void(signed):
                 self._noted |= _named_by(signed)
         self._read = dict(replica.fold.clock)
 
     def _fallen(self) -> set[str]:
-        """What edits name that fell, once hosts follow."""
+        """Return the portals named by revoked edits whose revocation is confirmed."""
         replica = self._engine.replica
         raws = (replica.raw(dot) or b"" for dot in replica.fallen if dot not in replica.unconfirmed)
         return {portal for raw in raws if b"portals" in raw for portal in _named_by(decode_edit(raw))}

@@ -1,4 +1,4 @@
-"""The credentials by which portals are asked for their targets: put ready for people who ask, for Pathmesh never does."""
+"""Installation of CHAP credentials for iSCSI discovery. They are for admins, because Pathmesh itself never runs a discovery."""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -18,7 +18,7 @@ log = structlog.get_logger("host")
 
 
 class IscsiDiscoveries:
-    """What was put into open-iscsi's records since the start."""
+    """Writer of discovery credentials into open-iscsi's records. It remembers what it wrote since the agent started."""
 
     def __init__(self, monotonic: Callable[[], float], root: Path) -> None:
         self._monotonic = monotonic
@@ -28,14 +28,14 @@ class IscsiDiscoveries:
         self._task: asyncio.Task[None] | None = None
 
     def begin(self, targets: Sequence[Target], programs: Programs, file: ChapFile) -> None:
-        """Begin to put what the file has for the portals of these targets, unless that was done."""
+        """Start writing the credentials for the portals of these targets in the background, unless they are already written."""
         portals = {portal for target in targets for portal in target.portals}
         wanted = {portal: chap for portal, chap in file.discoveries.items() if portal in portals and self._ready.get(portal) != chap}
         if wanted and (self._task is None or self._task.done()) and self._monotonic() >= self._due:
             self._task = asyncio.create_task(self._put(wanted, programs), name="iscsi-discoveries")
 
     async def stop(self) -> None:
-        """Give up what is under way."""
+        """Cancel the write in progress."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
@@ -44,8 +44,8 @@ class IscsiDiscoveries:
         for portal, chap in sorted(wanted.items()):
             try:
                 await prepare_discovery(programs, portal, chap, self._root)
-            except UnavailableError as fault:
-                log.warning("credentials for discovery not put", portal=portal, code=fault.code, why=fault.message)
+            except UnavailableError as error:
+                log.warning("credentials for discovery not put", portal=portal, code=error.code, why=error.message)
                 self._due = self._monotonic() + AGAIN_SECONDS
             else:
                 self._ready[portal] = chap

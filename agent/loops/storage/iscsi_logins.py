@@ -1,4 +1,4 @@
-"""Logging in to the iSCSI targets of this node's storages, again and again until there is a session."""
+"""Automatic login to the iSCSI targets of this node's storages, retried with backoff until a session exists."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
@@ -24,12 +24,12 @@ AT_ONCE = 4
 log = structlog.get_logger("host")
 
 Way = tuple[str, str, str]
-"""Target, portal, interface."""
+"""The target, portal and interface that identify a session."""
 
 
 @dataclass
 class _Login:
-    """How far the login of one way is. `due` in monotonic seconds; `asked`: somebody wants it now."""
+    """The login state of one session. `due` is in monotonic seconds. `retry_now` skips the backoff."""
 
     backoff: Backoff
     due: float = 0.0
@@ -39,7 +39,7 @@ class _Login:
 
 
 class IscsiLogins:
-    """The logins that are wanted or under way. `done` is set after each, so that somebody looks how it went."""
+    """The pending and running logins. `done` is set after each attempt, so that the storage loop polls the result."""
 
     def __init__(self, done: asyncio.Event, monotonic: Callable[[], float], root: Path = Path("/")) -> None:
         self._done = done
@@ -51,76 +51,76 @@ class IscsiLogins:
         self._slots = asyncio.Semaphore(AT_ONCE)
 
     def ask(self) -> None:
-        """Somebody wants the sessions now: the next look does not wait for what is due."""
+        """Make the next poll retry all logins, regardless of their backoff."""
         for entry in self._logins.values():
             entry.asked = True
 
-    def begin(self, storages: Sequence[Storage], found: Mapping[Way, int], programs: Programs, file: ChapFile, allowed: Allowed) -> None:
-        """Begin a login for each allowed way that has no session, where its storage asks for that; the next looks tell how it went.
+    def begin(self, storages: Sequence[Storage], sessions: Mapping[Way, int], programs: Programs, file: ChapFile, allowed: Allowed) -> None:
+        """Start a login for each allowed session that is missing, if its storage enables logins. Later polls report the result.
 
-        Credentials that changed are tried at once. Each login reads the file again, for it may have to wait for others.
+        Changed credentials are tried immediately. Each login rereads the CHAP file, because it may have been queued behind other logins.
         """
         if self._file not in (None, file):
             self.ask()
         self._file, self._allowed = file, allowed
         wanted: set[Way] = set()
         for target in targets(storages, allowed):
-            wanted |= {way for way in _ways(target) if not _is_there(way, found)}
-        self._logins = {way: entry for way, entry in self._logins.items() if way in wanted or (entry.task and not entry.task.done())}
-        for way in sorted(wanted):
-            entry = self._logins.setdefault(way, _Login(Backoff()))
+            wanted |= {key for key in _ways(target) if not _is_there(key, sessions)}
+        self._logins = {key: entry for key, entry in self._logins.items() if key in wanted or (entry.task and not entry.task.done())}
+        for key in sorted(wanted):
+            entry = self._logins.setdefault(key, _Login(Backoff()))
             if (entry.task is None or entry.task.done()) and (entry.asked or self._monotonic() >= entry.due):
                 entry.asked = False
-                entry.task = asyncio.create_task(self._login(way, entry, programs, file.path), name="iscsi-login")
+                entry.task = asyncio.create_task(self._login(key, entry, programs, file.path), name="iscsi-login")
 
-    def cell(self, storage: Storage, target: Target, found: Mapping[Way, int], at: float) -> Cell:
-        """How an `iscsi` storage fares on this node: which sessions are there."""
-        ways = _ways(target)
-        missing = [way for way in ways if not _is_there(way, found)]
-        faults = {way: entry.fault for way, entry in self._logins.items() if way in missing and entry.fault is not None}
-        if waiting := [way for way in missing if _logs_in(storage) and way[1] not in self._allowed]:
+    def cell(self, storage: Storage, target: Target, sessions: Mapping[Way, int], at: float) -> Cell:
+        """Return the health cell of an `iscsi` storage on this node, based on which of its sessions exist."""
+        keys = _ways(target)
+        missing = [key for key in keys if not _is_there(key, sessions)]
+        errors = {key: entry.fault for key, entry in self._logins.items() if key in missing and entry.fault is not None}
+        if waiting := [key for key in missing if _logs_in(storage) and key[1] not in self._allowed]:
             portals = sorted({portal for _, portal, _ in waiting})
             message = f"no login at {', '.join(portals)}: not allowed by an admin"
-            faults[waiting[0]] = UnavailableError(message, code=PORTAL_NOT_ALLOWED, hint=how_to_allow(portals))
+            errors[waiting[0]] = UnavailableError(message, code=PORTAL_NOT_ALLOWED, hint=how_to_allow(portals))
         detail = SessionsDetail(
             type=storage.type,
-            sessions=len(ways) - len(missing),
-            expected=len(ways),
-            missing=[_title(way) for way in missing],
-            errors=[ToldComplaint(fault.code, fault.message, fault.hint) for _, fault in sorted(faults.items())],
+            sessions=len(keys) - len(missing),
+            expected=len(keys),
+            missing=[_title(key) for key in missing],
+            errors=[ToldComplaint(error.code, error.message, error.hint) for _, error in sorted(errors.items())],
             flags=[CHAP_FILE_REFUSED] if self._file is not None and self._file.faults and _logs_in(storage) else [],
         )
-        state = "healthy" if not missing else "degraded" if len(missing) < len(ways) else "missing"
-        reasons = (SESSION_MISSING, *sorted({fault.code for fault in faults.values()})) if missing else ()
+        state = "healthy" if not missing else "degraded" if len(missing) < len(keys) else "missing"
+        reasons = (SESSION_MISSING, *sorted({error.code for error in errors.values()})) if missing else ()
         return Cell(STORAGE, storage.id, state, reasons, detail.told(), {}, at)
 
     async def stop(self) -> None:
-        """Give up what is under way."""
+        """Cancel the logins in progress."""
         tasks = [entry.task for entry in self._logins.values() if entry.task is not None]
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _login(self, way: Way, entry: _Login, programs: Programs, credentials: Path) -> None:
-        target, portal, interface = way
+    async def _login(self, key: Way, entry: _Login, programs: Programs, credentials: Path) -> None:
+        target, portal, interface = key
         try:
             async with self._slots:
                 await login(programs, target, portal, interface, credentials, self._root)
-        except UnavailableError as fault:
-            if entry.fault is None or entry.fault.code != fault.code:
-                log.warning("not logged in", target=target, portal=portal, interface=interface, code=fault.code, why=fault.message)
-            entry.fault = fault.detached()
+        except UnavailableError as error:
+            if entry.fault is None or entry.fault.code != error.code:
+                log.warning("not logged in", target=target, portal=portal, interface=interface, code=error.code, why=error.message)
+            entry.fault = error.detached()
         else:
             entry.fault = None
             log.info("logged in", target=target, portal=portal, interface=interface)
-        # Also after a success: a session that does not come up, or not to stay, is not asked for in a tight loop.
+        # Back off after a success too, so that a session that never comes up, or drops again, causes no tight loop.
         entry.backoff = entry.backoff.failed("")
         entry.due = self._monotonic() + entry.backoff.seconds
         self._done.set()
 
 
 def targets(storages: Sequence[Storage], allowed: Allowed) -> list[Target]:
-    """The targets to which this node logs in by itself, each with its allowed portals."""
+    """Return the targets to which this node logs in automatically, each limited to its allowed portals."""
     named = [target for storage in storages if _logs_in(storage) and (target := target_of(storage)) is not None]
     return [target._replace(portals=tuple(portal for portal in target.portals if portal in allowed)) for target in named]
 
@@ -133,11 +133,11 @@ def _ways(target: Target) -> list[Way]:
     return [(target.name, portal, interface) for portal, interface in target.ways]
 
 
-def _is_there(way: Way, found: Mapping[Way, int]) -> bool:
-    target, portal, interface = way
-    return found.get((target.lower(), portal, interface.lower()), 0) > 0
+def _is_there(key: Way, sessions: Mapping[Way, int]) -> bool:
+    target, portal, interface = key
+    return sessions.get((target.lower(), portal, interface.lower()), 0) > 0
 
 
-def _title(way: Way) -> str:
-    _, portal, interface = way
+def _title(key: Way) -> str:
+    _, portal, interface = key
     return portal if interface == "default" else f"{portal} by {interface}"

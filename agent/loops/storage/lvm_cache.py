@@ -1,7 +1,7 @@
-"""When LVM is asked for its volume groups, and what is known of them meanwhile.
+"""A cache of LVM's report on volume groups, and the policy for refreshing it.
 
-It is asked when devices came or went, when a LUN can be read again, when the configuration names other groups, and else now and then. It is
-not asked while a map lets I/O hang, or as long as it is not known whether one does: LVM would hang with it.
+LVM is queried when devices appear or disappear, when a LUN becomes readable again, when the configured groups change, and otherwise
+periodically. It is not queried while any map blocks I/O or might do so, because LVM would hang.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -23,9 +23,9 @@ from store.health.cells import MULTIPATH_MAP, Cell, is_repeated
 from store.health.matrix import CellState
 
 LOOKS_WITH_GROUPS = 6
-"""After so many looks LVM is asked again where an `lvm` storage is used on this node,"""
+"""The number of polls between LVM queries if this node has an `lvm` storage."""
 LOOKS_WITHOUT = 30
-"""and after so many where none is: then what it says is only shown."""
+"""The number of polls between LVM queries if it has none. The report is then only informational."""
 _READABLE = frozenset({CellState.HEALTHY, CellState.UNEXPECTED, CellState.DEGRADED})
 
 log = structlog.get_logger("host")
@@ -33,10 +33,10 @@ log = structlog.get_logger("host")
 
 @dataclass(frozen=True)
 class MapsNow:
-    """How this node's maps fare, as far as it matters to LVM; before the first poll nothing is known.
+    """A summary of this node's maps, as far as they affect LVM. Nothing is known before the first poll.
 
-    `hanging`: what reads from one never ends. `unsure`: of one it was never known how it fares. `readable` are the LUNs that have a map
-    with a usable path.
+    `blocks_io` means that a read from some map would hang. `has_unknown` means that some map's state has never been known.
+    `readable` contains the LUNs whose map has a usable path.
     """
 
     polled: bool = False
@@ -44,74 +44,76 @@ class MapsNow:
     unsure: bool = False
     readable: frozenset[str] = frozenset()
     read: Mapping[str, tuple[Cell, frozenset[str] | None]] = field(default_factory=dict, compare=False, repr=False)
-    """Each map's cell with its faults: most are the same at the next poll."""
+    """Each map's cell and problem codes. They are cached because most are unchanged at the next poll."""
 
     def holds_with(self, cells: Iterable[Cell]) -> bool:
-        """Whether these cells, in place of those that were read, change nothing of it."""
+        """Return whether replacing the cached cells with these leaves the summary unchanged."""
         pairs = ((cell, *self.read[cell.id]) for cell in cells if cell.kind == MULTIPATH_MAP)
-        return all(is_repeated(cell, old) or (cell.state == old.state and faults(cell) == found) for cell, old, found in pairs)
+        return all(is_repeated(cell, old) or (cell.state == old.state and faults(cell) == codes) for cell, old, codes in pairs)
 
     def then(self, maps: Iterable[Cell]) -> "MapsNow":
-        """After another poll; a map that is not known now counts as it did."""
-        read = {cell.id: old if (old := self.read.get(cell.id)) and is_repeated(cell, old[0]) else (cell, faults(cell)) for cell in maps}
-        known = read.values()
+        """Return the summary after another poll. A map that is currently unknown keeps its previous classification."""
+        cached = {cell.id: old if (old := self.read.get(cell.id)) and is_repeated(cell, old[0]) else (cell, faults(cell)) for cell in maps}
+        entries = cached.values()
         return MapsNow(
             polled=True,
-            hanging=any(hanging(found) for _, found in known if found),
-            unsure=any(found is None for _, found in known),
+            hanging=any(hanging(codes) for _, codes in entries if codes),
+            unsure=any(codes is None for _, codes in entries),
             readable=frozenset(
-                cell.id for cell, _ in known if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
+                cell.id for cell, _ in entries if cell.state in _READABLE or (cell.state == CellState.UNKNOWN and cell.id in self.readable)
             ),
-            read=read,
+            read=cached,
         )
 
 
 class GroupLooks:
-    """What LVM says, from one look to the next."""
+    """The latest LVM state, kept from one storage poll to the next."""
 
     def __init__(self, lvm: Lvm) -> None:
         self.known = Known()
         self._lvm = lvm
         self._asked: object = None
-        """What LVM was last asked for; something else, and it is asked again at once."""
+        """The inputs of the last query. If they change, LVM is queried again immediately."""
         self._looks = 0
 
     def anew(self) -> None:
-        """Ask at the next look, whatever was found a moment ago."""
+        """Force a query at the next poll."""
         self._asked = None
 
-    async def look(self, use: HostUse, maps: MapsNow, storages: Sequence[Storage], shared: Collection[str]) -> None:
-        """Ask LVM if it is time; `storages` are the `lvm` ones of this node, `shared` the names of groups that other nodes have too."""
-        self.known = replace(self.known, active=use.active, direct=use.direct)
+    async def look(self, usage: HostUse, maps: MapsNow, storages: Sequence[Storage], shared: Collection[str]) -> None:
+        """Query LVM if a query is due. `storages` are this node's `lvm` storages, and `shared` names the groups that other nodes
+        use too.
+        """
+        self.known = replace(self.known, active=usage.active, direct=usage.direct)
         wanted = sorted(storage.options.get("vgname", "") for storage in storages)
         if not self._lvm.installed:
             self.known = Known(failure=PROGRAM_MISSING)
             return
-        if not maps.polled or (not wanted and not use.devices):
+        if not maps.polled or (not wanted and not usage.devices):
             return
         self._looks += 1
-        subject = (use.fingerprint, wanted, maps.readable)
-        if subject == self._asked and self._looks < (LOOKS_WITH_GROUPS if wanted else LOOKS_WITHOUT):
+        inputs = (usage.fingerprint, wanted, maps.readable)
+        if inputs == self._asked and self._looks < (LOOKS_WITH_GROUPS if wanted else LOOKS_WITHOUT):
             return
         if maps.hanging or maps.unsure:
             self.known = replace(self.known, failure=IO_HANGS if maps.hanging else MAP_UNKNOWN)
             return
-        self._looks, self._asked = 0, subject
+        self._looks, self._asked = 0, inputs
         try:
             report = await self._lvm.report()
             self.known = replace(self.known, report=report, failure="", readable=maps.readable)
-        except UnavailableError as fault:
-            if self.known.failure != fault.code:
-                log.warning("lvm not asked", code=fault.code, why=fault.message)
-            self.known = replace(self.known, failure=fault.code)
+        except UnavailableError as error:
+            if self.known.failure != error.code:
+                log.warning("lvm not asked", code=error.code, why=error.message)
+            self.known = replace(self.known, failure=error.code)
             return
         self.known = replace(self.known, at_boot=await self._activated_at_boot(report, shared))
 
     async def _activated_at_boot(self, report: Report, shared: Collection[str]) -> frozenset[str]:
-        """Those of the shared groups (uuids) of which LVM activates volumes by itself; as known before if it cannot tell."""
-        groups = [found[0] for name in sorted(shared) if len(found := report.named(name)) == 1 and found[0].autoactivation]
+        """Return the UUIDs of the shared groups that LVM autoactivates, or the previous result if the query fails."""
+        groups = [matches[0] for name in sorted(shared) if len(matches := report.named(name)) == 1 and matches[0].autoactivation]
         try:
             return frozenset([group.uuid for group in groups if await self._lvm.activated_at_boot(group.name)])
-        except UnavailableError as fault:
-            log.info("lvm does not say what it activates by itself", code=fault.code, why=fault.message)
+        except UnavailableError as error:
+            log.info("lvm does not say what it activates by itself", code=error.code, why=error.message)
             return self.known.at_boot

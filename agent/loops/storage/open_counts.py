@@ -1,6 +1,6 @@
-"""Who has a map open beyond what stands on it, from one look to the next.
+"""Tracking of processes that hold a map open, beyond its known holders, mounts and swap areas.
 
-A count that is there at two looks in a row counts: whoever only looks at a device has it open for a moment.
+An unexplained open count matters only if two consecutive polls see it, because tools that probe a device open it briefly.
 """
 
 import asyncio
@@ -10,18 +10,19 @@ from pathlib import Path
 from apply.volumes.usage import HostUse, openers
 
 LOOKS_BETWEEN = 30
-"""The open files of all processes are gone through when the counts are others, and after so many looks: that is dear."""
+"""The number of polls between scans of all processes' open files, which are expensive. A changed count also triggers a scan."""
 
 
 class Openers:
-    """The openers on the host whose /proc is below `root`."""
+    """Tracker of the processes that have maps open. `root` contains the host's /proc."""
 
     def __init__(self, root: Path) -> None:
         self.found: Mapping[str, tuple[str, ...]] = {}
-        """The uses `open:<program>` by number of the device; what was found stays as long as nothing else can be told."""
+        """The `open:<program>` uses by device number. An entry is retained while its device cannot be counted."""
         self.counted: frozenset[str] = frozenset()
-        """The devices of which it is known whether they are open: those that were counted at the last two looks, and whose count is
-        explained, or was as little explained the time before.
+        """The devices whose open state is known.
+
+        They were counted in the last two polls, and their count is either explained or was unexplained in both.
         """
         self._root = root
         self._before: frozenset[str] = frozenset()
@@ -29,26 +30,26 @@ class Openers:
         self._named: tuple[Mapping[str, int], frozenset[int]] = ({}, frozenset())
         self._looks = 0
 
-    async def look(self, use: HostUse, counts: Mapping[str, int], own: frozenset[int] = frozenset()) -> None:
-        """Take how often each device is open, by number. A device that is not in `counts` could not be counted.
+    async def look(self, usage: HostUse, counts: Mapping[str, int], own: frozenset[int] = frozenset()) -> None:
+        """Record the open count of each device, by device number. A device that is absent from `counts` could not be counted.
 
-        `own` are processes of ours that only look at devices, and do not end: of what nobody else has open it is not known who uses it.
+        `own_pids` are the agent's probing processes that have not exited. If no other process has a device open, its user is unknown.
         """
-        numbers = use.numbers().keys()
-        told = frozenset(numbers & counts.keys())
-        unexplained = {number: counts[number] for number in told if counts[number] > use.explained.get(number, 0)}
-        lasting = {number: count for number, count in unexplained.items() if number in self._unexplained}
-        kept = {number: found for number, found in self.found.items() if number in numbers - told}
-        before = {number: count for number, count in self._unexplained.items() if number in numbers - told}
-        begun = unexplained.keys() - lasting.keys()
-        self.counted, self._before, self._unexplained = (self._before & told) - begun, told, before | unexplained
+        numbers = usage.numbers().keys()
+        measured = frozenset(numbers & counts.keys())
+        unexplained = {number: counts[number] for number in measured if counts[number] > usage.explained.get(number, 0)}
+        persistent = {number: count for number, count in unexplained.items() if number in self._unexplained}
+        retained = {number: uses for number, uses in self.found.items() if number in numbers - measured}
+        before = {number: count for number, count in self._unexplained.items() if number in numbers - measured}
+        newly_open = unexplained.keys() - persistent.keys()
+        self.counted, self._before, self._unexplained = (self._before & measured) - newly_open, measured, before | unexplained
         self._looks += 1
-        if (lasting, own) != self._named or self._looks >= LOOKS_BETWEEN:
-            by = await asyncio.to_thread(openers, lasting.keys(), self._root, own)
-            self._named, self._looks = (lasting, own), 0
-            nobody = () if own else ("process",)
-            named = {number: tuple(f"open:{program}" for program in by.get(number, nobody)) for number in lasting}
-            self.found = kept | {number: found for number, found in named.items() if found}
+        if (persistent, own) != self._named or self._looks >= LOOKS_BETWEEN:
+            programs = await asyncio.to_thread(openers, persistent.keys(), self._root, own)
+            self._named, self._looks = (persistent, own), 0
+            fallback = () if own else ("process",)
+            named = {number: tuple(f"open:{program}" for program in programs.get(number, fallback)) for number in persistent}
+            self.found = retained | {number: uses for number, uses in named.items() if uses}
         else:
-            self.found = kept | {number: found for number, found in self.found.items() if number in lasting}
-        self.counted -= lasting.keys() - self.found.keys()
+            self.found = retained | {number: uses for number, uses in self.found.items() if number in persistent}
+        self.counted -= persistent.keys() - self.found.keys()

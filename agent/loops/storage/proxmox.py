@@ -1,4 +1,4 @@
-"""Tells how the storages that Proxmox VE has on LUNs fare on this node. They are looked at, and nothing is done with them."""
+"""Read-only monitoring of the Proxmox VE storages that are backed by LUNs on this node."""
 
 import asyncio
 import socket
@@ -26,18 +26,18 @@ from store.limits import limit
 
 _LUNS = "luns"
 _ROOM = 4096
-"""Bytes that a cell has beside its list."""
+"""The bytes reserved in a cell for everything except its list of storages."""
 
 log = structlog.get_logger("host")
 
 
 class ProxmoxLoop:
-    """Adds Proxmox VE's storages to the cells of a poll."""
+    """Loop that adds the health of Proxmox VE's storages to the cells of a poll."""
 
     def __init__(
         self, name: str, cfg: StorageCfg, storages: StorageLoop, picture: Picture, records: Records, *, root: Path = Path("/")
     ) -> None:
-        """`name` is this node's in the cluster. Proxmox VE calls a node by its host name, which may be another."""
+        """Create the loop. `name` is the node's Pathmesh name. Proxmox VE uses the host name, which may differ."""
         self._names = frozenset({name, socket.gethostname().partition(".")[0]})
         self._name = name
         self._cfg = cfg
@@ -48,25 +48,25 @@ class ProxmoxLoop:
         self._pools: Mapping[str, Collection[str]] | None = None
         self._imported: frozenset[str] = frozenset()
         self._luns: dict[str, tuple[str, ...]] = {}
-        """The LUNs on which each storage (by row id) was last: what is lost is not there to tell."""
+        """The LUNs that last backed each storage, by row id. They are remembered because a lost LUN cannot be inspected."""
         self._kept: dict[str, tuple[str, ...]] = {}
-        """The same as the disk has it."""
+        """The stored version of `_luns`."""
         self._left_out = 0
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Poll until cancelled."""
         await self.recall()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._cfg.run(), name="storage-cfg")
             group.create_task(again_and_again(self.look), name="proxmox-storages")
 
     async def recall(self) -> None:
-        """Take up where the storages were in an earlier life."""
+        """Load the storages' LUNs that an earlier run of the agent saved."""
         self._kept = await kept(self._records, _LUNS, dict[str, tuple[str, ...]]) or {}
         self._luns = {**self._kept, **self._luns}
 
     async def look(self) -> None:
-        """Look for ZFS pools, where Proxmox VE has any, and keep what was found since the last look."""
+        """Scan for ZFS pools if Proxmox VE has any, and save the storages' LUNs if they changed."""
         if self._storages.known is not None and any(storage.type == "zfspool" for storage in self._cfg.storages):
             self._pools = await asyncio.to_thread(pools_on, self._storages.numbers, self._root)
             self._imported = await asyncio.to_thread(imported_pools, self._root)
@@ -75,36 +75,38 @@ class ProxmoxLoop:
             await keep(self._records, _LUNS, msgspec.json.encode(self._kept))
 
     def cells(self, cells: list[Cell]) -> list[Cell]:
-        """The cells of a poll, and after them those of Proxmox VE's storages."""
+        """Return the cells of a poll, followed by the cells of Proxmox VE's storages."""
         if not self._cfg.storages:
             return cells
         if self._cfg.old:
             cells = [_with_note(cell) if cell.kind == NODE_FACTS else cell for cell in cells]
         model = self._picture.config.model
-        sight = Sight(
+        local = Sight(
             {cell.id: cell for cell in cells if cell.kind == MULTIPATH_MAP},
             self._storages.known,
             self._storages.targets,
             self._pools,
             self._imported,
         )
-        found, told = [], {}
+        storage_cells, reported = [], {}
         for storage in self._cfg.storages:
             if not is_wanted(storage, model, self._names):
                 continue
             name = PROXMOX_PREFIX + storage.id
             elsewhere = self._elsewhere(name) if is_one(storage) else {}
-            known = {named_lun(storage, model), *self._remembered(storage, sight)}.union(*elsewhere.values())
-            known = {wwid for wwid in known if wwid in model.luns and self._may_have(model.luns[wwid])}
-            if fare := fares(storage, model, sight, known, sorted(elsewhere), time.time()):
-                found.append(not_seen(fare.cell, STORAGES_NOT_LOOKED_AT) if self._storages.old else fare.cell)
-                told[name] = ProxmoxFound(storage.type, sorted(fare.luns), nodes_needing_luns(storage, self._names))
-        self._luns = {name: tuple(each.luns) for name, each in told.items()}
-        if told:
-            found.append(Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._bounded(told)).told(), {}, time.time()))
-        return [*cells, *found]
+            known_luns = {named_lun(storage, model), *self._remembered(storage, local)}.union(*elsewhere.values())
+            known_luns = {wwid for wwid in known_luns if wwid in model.luns and self._may_have(model.luns[wwid])}
+            if health := fares(storage, model, local, known_luns, sorted(elsewhere), time.time()):
+                storage_cells.append(not_seen(health.cell, STORAGES_NOT_LOOKED_AT) if self._storages.old else health.cell)
+                reported[name] = ProxmoxFound(storage.type, sorted(health.luns), nodes_needing_luns(storage, self._names))
+        self._luns = {name: tuple(entry.luns) for name, entry in reported.items()}
+        if reported:
+            storage_cells.append(
+                Cell(PROXMOX_STORAGES, "storages", "healthy", (), ProxmoxStorages(self._bounded(reported)).told(), {}, time.time())
+            )
+        return [*cells, *storage_cells]
 
-    def _remembered(self, storage: ProxmoxStorage, sight: Sight) -> Collection[str]:
+    def _remembered(self, storage: ProxmoxStorage, local: Sight) -> Collection[str]:
         """Return the LUNs that a storage was on at the last poll.
 
         A storage that is not shared drops the LUNs of other nodes. It has them from a time when it was shared, or from an older version
@@ -114,26 +116,26 @@ class ProxmoxLoop:
         luns = self._luns.get(name, ())
         if is_one(storage):
             return luns
-        of_others = set[str]().union(*self._elsewhere(name).values())
-        return [wwid for wwid in luns if not (wwid in of_others and never_seen(wwid, sight))]
+        remote_luns = set[str]().union(*self._elsewhere(name).values())
+        return [wwid for wwid in luns if not (wwid in remote_luns and never_seen(wwid, local))]
 
     def _may_have(self, lun: Lun) -> bool:
-        """Whether nobody said that a LUN is for other nodes: one target may show each of them another one."""
+        """Return whether the LUN is not restricted to other nodes. One target may present a different LUN to each node."""
         return lun.nodes is None or self._name in lun.nodes
 
     def _elsewhere(self, name: str) -> dict[str, Collection[str]]:
-        """The LUNs on which other nodes have the storage, or had it when they were heard last."""
+        """Return the LUNs that back the storage on each other node, according to its last report."""
         return {node: luns for node, luns in self._picture.proxmox.nodes_of(name).items() if node != self._name and luns}
 
     def _bounded(self, told: Mapping[str, ProxmoxFound]) -> dict[str, ProxmoxFound]:
-        """As many of them as one cell has room for."""
-        left = limit("cell_bytes") - _ROOM
+        """Return as many of the storages as fit into one cell."""
+        bytes_left = limit("cell_bytes") - _ROOM
         result: dict[str, ProxmoxFound] = {}
-        for name, found in sorted(told.items()):
-            left -= len(name) + len(msgspec.json.encode(found))
-            if left < 0:
+        for name, entry in sorted(told.items()):
+            bytes_left -= len(name) + len(msgspec.json.encode(entry))
+            if bytes_left < 0:
                 break
-            result[name] = found
+            result[name] = entry
         before, self._left_out = self._left_out, len(told) - len(result)
         if self._left_out > before:
             log.warning("too many storages of Proxmox VE for one report", left_out=self._left_out)
@@ -141,5 +143,5 @@ class ProxmoxLoop:
 
 
 def _with_note(facts: Cell) -> Cell:
-    told = facts.read(NodeFacts)
-    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(told, notes=[*told.notes, STORAGE_CFG_OLD]).told())
+    node_facts = facts.read(NodeFacts)
+    return msgspec.structs.replace(facts, detail=msgspec.structs.replace(node_facts, notes=[*node_facts.notes, STORAGE_CFG_OLD]).told())

@@ -1,11 +1,13 @@
-"""Reads Proxmox VE's storage.cfg again and again, and never writes it.
+"""A watcher that periodically reads Proxmox VE's storage.cfg and never writes it.
 
-The file is in pmxcfs, a file system of a program: while that hangs, so does whoever touches the file, and not even a kill ends that. So a
-process of its own reads it, one at a time: the agent neither waits for it nor has a thread that could keep it from ending. That process
-costs some 1.5 ms; it reads the few kB whole each time, for asking for time and size first would take as long, and pmxcfs gives times to the
-second only, so that two changes may look like one.
+The file is on pmxcfs, a FUSE file system. While pmxcfs hangs, any process that touches the file hangs too and cannot be killed. The
+file is therefore read by a subprocess, one at a time. The agent does not block on it, and has no stuck thread that could prevent
+its exit.
 
-Only what `apply.syntax.storage_cfg` takes is kept; the text is dropped at once.
+The subprocess costs about 1.5 ms and always reads the whole file of a few kB. Checking the time and size first would take as long.
+It could also miss a change, because pmxcfs timestamps have a resolution of one second.
+
+Only the fields that `apply.syntax.storage_cfg` extracts are kept. The text is discarded immediately.
 """
 
 import asyncio
@@ -25,7 +27,7 @@ from store.kv import Records
 EVERY_SECONDS = 10.0
 READ_SECONDS = 5.0
 OLD_AFTER = 3
-"""So many looks in a row have to fail before the reading is said to be old: Proxmox VE's own updates restart pmxcfs."""
+"""The number of consecutive failed reads after which the data is stale. Proxmox VE's own updates restart pmxcfs."""
 RECORDS = "proxmox"
 _READING = "storage.cfg"
 
@@ -35,23 +37,23 @@ log = structlog.get_logger("host")
 
 
 class StorageCfg:
-    """The last reading that succeeded, also of an earlier life of the agent: it may start before pmxcfs does."""
+    """The last successfully read storage.cfg. It is saved across restarts, because the agent may start before pmxcfs."""
 
-    def __init__(self, file: Path, programs: Programs, records: Records, moved: Callable[[], object]) -> None:
-        """`moved()` is called when there is something else to tell."""
+    def __init__(self, file: Path, programs: Programs, records: Records, on_update: Callable[[], object]) -> None:
+        """Create the watcher. `on_update()` is called when there is something new to report."""
         self.storages: tuple[ProxmoxStorage, ...] = ()
-        """Those of which the data may be on a LUN."""
+        """The storages whose data may be on a LUN."""
         self._file = file
         self._programs = programs
         self._records = records
-        self._moved = moved
+        self._moved = on_update
         self._failed = 0
         self._text: int | None = None
-        """The hash of the text that was read last; the text itself is not kept."""
+        """The hash of the text that was last read. The text itself is not kept."""
 
     @property
     def old(self) -> bool:
-        """Whether the file cannot be read any more, and the storages are those of an earlier reading."""
+        """Whether the file has become unreadable, so that `storages` is from an earlier read."""
         return self._failed >= OLD_AFTER and bool(self.storages)
 
     async def run(self) -> None:
@@ -60,11 +62,11 @@ class StorageCfg:
         await again_and_again(self.look)
 
     async def recall(self) -> None:
-        """Take up the reading of an earlier life."""
+        """Load the storages that an earlier run of the agent saved."""
         self.storages = await kept(self._records, _READING, tuple[ProxmoxStorage, ...]) or ()
 
     async def look(self) -> None:
-        """Read the file once. What keeps it from being read leaves the storages as they are."""
+        """Read the file once. If that fails, keep the previous storages."""
         was_old = self.old
         if not self.storages and not self._may_be_there():
             return
@@ -78,7 +80,7 @@ class StorageCfg:
             self._moved()
 
     def _may_be_there(self) -> bool:
-        """Whether the file's directory exists, told without touching it."""
+        """Return whether the file's directory exists, without accessing that directory."""
         try:
             with os.scandir(self._file.parent.parent) as entries:
                 return any(entry.name == self._file.parent.name for entry in entries)
@@ -88,53 +90,53 @@ class StorageCfg:
     async def _read(self) -> str | None:
         try:
             output = await self._programs.run("cat", str(self._file), seconds=READ_SECONDS)
-        except UnavailableError as fault:
-            why: str = fault.code
+        except UnavailableError as error:
+            reason: str = error.code
         else:
             if not output.status:
                 return output.stdout
-            why = "no-such-file" if "No such file" in output.stderr else "unreadable"
+            reason = "no-such-file" if "No such file" in output.stderr else "unreadable"
         if not self._failed:
-            log.info("storage.cfg not read", file=str(self._file), why=why)
+            log.info("storage.cfg not read", file=str(self._file), why=reason)
         return None
 
     async def _take(self, text: str) -> None:
         if hash(text) == self._text:
             return
         self._text = hash(text)
-        found = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
-        if found != self.storages:
-            self.storages = found
+        storages = tuple(storage for storage in read_storage_cfg(text).storages if storage.type in BLOCK_TYPES)
+        if storages != self.storages:
+            self.storages = storages
             self._moved()
-            await keep(self._records, _READING, msgspec.json.encode(found))
+            await keep(self._records, _READING, msgspec.json.encode(storages))
 
 
 async def again_and_again(look: Callable[[], Awaitable[object]]) -> None:
-    """Look every `EVERY_SECONDS` until cancelled; what is wrong with a look ends it alone.
+    """Call `poll` every `PROXMOX_POLL_SECONDS` until cancelled. An exception ends only that call.
 
-    Of a fault only its kind is logged: text, or a variable in a traceback, may be a password.
+    Only the type of the exception is logged, because its message or a variable in its traceback may contain a password.
     """
     while True:
         try:
             await look()
-        except Exception as fault:  # the host's files are not in our hands
-            log.error("Proxmox VE not looked at", why=type(fault).__name__)
+        except Exception as error:  # the host's files can contain anything
+            log.error("Proxmox VE not looked at", why=type(error).__name__)
         await asyncio.sleep(EVERY_SECONDS)
 
 
-async def kept(records: Records, name: str, form: type[Form]) -> Form | None:
-    """What an earlier life of the agent has kept; None if there is nothing that can be read: the next looks have it."""
+async def kept(records: Records, name: str, record_type: type[Form]) -> Form | None:
+    """Return a saved record, or None if it is missing or unreadable. Later polls recreate it."""
     try:
-        found = (await records.load(RECORDS)).get(name)
-        return None if found is None else msgspec.json.decode(found, type=form)
-    except (PathmeshError, msgspec.MsgspecError) as fault:
-        log.info("not recalled", what=name, why=type(fault).__name__)
+        data = (await records.load(RECORDS)).get(name)
+        return None if data is None else msgspec.json.decode(data, type=record_type)
+    except (PathmeshError, msgspec.MsgspecError) as error:
+        log.info("not recalled", what=name, why=type(error).__name__)
         return None
 
 
 async def keep(records: Records, name: str, value: bytes) -> None:
-    """Keep something for the next life of the agent; a full disk costs no more than that."""
+    """Save a record for the next run of the agent. A failure, such as a full disk, is only logged."""
     try:
         await records.change(RECORDS, {name: value})
-    except PathmeshError as fault:
-        log.warning("not kept", what=name, code=fault.code)
+    except PathmeshError as error:
+        log.warning("not kept", what=name, code=error.code)
