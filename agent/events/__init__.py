@@ -1,1 +1,1 @@
-"""What happened, for people and programs that follow it."""
+"""The event log and the alarms, which record what happened in the cluster for admins and for programs that follow it."""

@@ -1,4 +1,4 @@
-"""What went wrong in the background and somebody should know: logged when it happens, counted, shown in status while it is recent."""
+"""Alarms for background failures. Each alarm is logged, counted, and shown in the status while it is recent."""
 
 import time
 from collections import OrderedDict
@@ -13,14 +13,14 @@ KEPT = 64
 
 
 class Alarms:
-    """The recent alarms by code, newest last; at most `KEPT` codes."""
+    """The recent alarms by code, newest last. At most `MAX_ALARM_CODES` codes are kept."""
 
     def __init__(self) -> None:
         self._log = structlog.get_logger("alarm")
         self._seen: OrderedDict[Code, tuple[float, int, str, str]] = OrderedDict()
 
     def raise_alarm(self, code: Code, message: str, hint: str = "") -> None:
-        """Take note of one."""
+        """Record and log an alarm."""
         count = self._seen.pop(code, (0.0, 0, "", ""))[1] + 1
         self._seen[code] = (time.monotonic(), count, message, hint)
         while len(self._seen) > KEPT:
@@ -28,7 +28,7 @@ class Alarms:
         self._log.warning(message, code=code, count=count)
 
     def findings(self) -> list[Finding]:
-        """The recent ones, with what the table has of them."""
+        """Return the recent alarms as findings."""
         now = time.monotonic()
         return [
             finding(code, f"{message} ({count} times)" if count > 1 else message, hint)

@@ -1,4 +1,4 @@
-"""Whether a node's new health can lead to an event: if not, no row is worked out for it. In doubt it can."""
+"""A filter for health updates that cannot produce an event, so that their rows need not be rebuilt. It errs on the side of rebuilding."""
 
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
@@ -14,7 +14,7 @@ from store.health.matrix import CellState
 from store.health.streams import Held, changed_keys
 
 MOST_CELLS = 16
-"""More changed cells are not looked into while news come in: the comparison of rows does that in turns."""
+"""The most changed cells that are inspected during a notification. Larger updates are left to the batched row comparison."""
 
 Entries = Mapping[tuple[str, str], Held]
 
@@ -25,7 +25,7 @@ class _PathClass(Detail, frozen=True):
 
 
 class Gist(JudgedDetail, frozen=True):
-    """All of a map's detail that an event can follow from: what is judged, and which paths are expected, lacking and failed."""
+    """The fields of a map's detail that can cause an event: the inputs of diagnosis, and the expected, missing and failed paths."""
 
     missing_paths: Sequence[str] = []
     baseline: Sequence[str] = []
@@ -41,27 +41,27 @@ class Gist(JudgedDetail, frozen=True):
 
 
 def _gist(cell: CellView) -> Gist:
-    gist = _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
-    return msgspec.structs.replace(gist, path_list=[path for path in gist.path_list if path.cls == PathClass.FAILED])
+    fields = _unpacked(cell) if isinstance(cell, PackedCell) else cell.read(Gist)
+    return msgspec.structs.replace(fields, path_list=[path for path in fields.path_list if path.cls == PathClass.FAILED])
 
 
 @lru_cache(maxsize=128)
 def _unpacked(cell: PackedCell) -> Gist:
-    """What is new in one comparison is old in the next."""
+    """Decode a packed cell. The result is cached, because the new cell of one comparison is the old cell of the next."""
     return cell.read(Gist)
 
 
-def same_gist(was: CellView | None, now: CellView | None) -> bool:
-    """Whether two cells of one map, both known, differ in nothing that events tell."""
-    if was is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
+def same_gist(old: CellView | None, now: CellView | None) -> bool:
+    """Return whether two known cells of one map agree in everything that events report."""
+    if old is None or now is None or now.kind != MULTIPATH_MAP or now.state == CellState.UNKNOWN:
         return False
     if PATHS_NOT_LEARNED in now.reasons:
         return False  # while paths are being learned, their number is compared with the other nodes' numbers
-    return was.state == now.state and was.reasons == now.reasons and _gist(was) == _gist(now)
+    return old.state == now.state and old.reasons == now.reasons and _gist(old) == _gist(now)
 
 
 def uneventful(before: Entries, after: Entries) -> bool:
-    """The same of all cells of one node."""
+    """Return whether an update of one node's cells certainly produces no event."""
     changed = changed_keys(before, after)
     if not 0 < len(changed) <= MOST_CELLS:
         return False

@@ -1,4 +1,7 @@
-"""What comes and goes again and again: told once when that begins and once when it has settled, and meanwhile only what is worse. Pure."""
+"""Flap damping for events. This module does no I/O.
+
+Flapping is reported once when it starts and once when it ends. In between, only changes to a more severe state are reported.
+"""
 
 from collections import OrderedDict, deque
 from collections.abc import Iterable
@@ -7,35 +10,35 @@ from typing import NamedTuple
 
 CHANGES = 8
 SECONDS = 600.0
-"""So many changes within this time are unrest; so long without any, and it has settled."""
+"""A resource is flapping after `FLAP_CHANGES` changes within this time, and has settled after this long without a change."""
 
 Key = tuple[str, str, str]
-"""What moves: the kind and the id of a resource, and the node; the node is empty for the resource as a whole."""
+"""The resource's kind, its id, and the node. The node is empty for the resource as a whole."""
 
 
 class Moved(NamedTuple):
-    """What to tell of a change: the change itself, and that the unrest begins."""
+    """Whether to report a change, and whether flapping starts with it."""
 
     told: bool
     begins: bool = False
 
 
 class Unrest:
-    """The changes of the last minutes."""
+    """The recent state changes of each resource."""
 
     def __init__(self) -> None:
         self._changes: OrderedDict[Key, deque[tuple[float, int]]] = OrderedDict()
-        """What has been quiet longest comes first."""
+        """The time and severity of recent changes. The key that has been quiet longest comes first."""
         self._worst: dict[Key, int] = {}
-        """How bad each that comes and goes has been while it did."""
+        """The highest severity that each flapping resource has reached."""
 
     def moved(self, key: Key, severity: int, now: float) -> Moved:
-        """Take note of a change to a state of this severity at this time (monotonic seconds)."""
+        """Record a change to a state of this severity. `now` is in monotonic seconds."""
         changes = self._changes.setdefault(key, deque(maxlen=CHANGES))
         self._changes.move_to_end(key)
         while changes and now - changes[0][0] >= SECONDS:
             changes.popleft()
-        before = max((each for _, each in changes), default=-1)
+        before = max((earlier_severity for _, earlier_severity in changes), default=-1)
         changes.append((now, severity))
         if key in self._worst:
             worse = severity > self._worst[key]
@@ -47,11 +50,11 @@ class Unrest:
         return Moved(severity > before, begins=True)
 
     def comes_and_goes(self, keys: Iterable[Key]) -> bool:
-        """Whether any of these does."""
+        """Return whether any of these resources is flapping."""
         return any(key in self._worst for key in keys)
 
     def settled(self, now: float) -> list[Key]:
-        """What has come and gone, and has been quiet since; told once. Changes that are too old to matter are forgotten."""
+        """Return the resources that have stopped flapping, each only once, and discard expired history."""
         quiet = list(takewhile(lambda key: now - self._changes[key][-1][0] >= SECONDS, self._changes))
         for key in quiet:
             del self._changes[key]

@@ -1,4 +1,4 @@
-"""The kinds of events: what each tells, and how the page says it. Pure."""
+"""The catalogue of event kinds, with their documentation and the web page's message templates."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 
 class Subject(StrEnum):
-    """What an event is about: the page filters by it."""
+    """The category of an event, by which the web page filters."""
 
     PATHS = "paths"
     CONFIGURATION = "configuration"
@@ -15,28 +15,28 @@ class Subject(StrEnum):
 
 
 class Said(NamedTuple):
-    """A sentence in one language, with members of the event in braces; `one` is it where the kind's number is 1."""
+    """A message template in one language, with event fields in braces. `singular` is used if the kind's count field is 1."""
 
     text: str
     one: str = ""
 
 
 class EventKind(NamedTuple):
-    """One kind. `about` says for the manual what it tells, and with which members beside `cursor`, `at`, `kind` and `message`."""
+    """A kind of event. `about` is its text in the manual, and lists the fields besides `cursor`, `at`, `kind` and `message`."""
 
     subject: Subject
     about: str
     english: str
-    """Its name on the page."""
+    """The label on the web page."""
     german: str
     says: tuple[Said, Said] | None = None
-    """What the page says of such an event, in English and German; None: the page's own code does, or else the event's message."""
+    """The page's English and German templates. If None, the page uses its own code or the event's message."""
     number: str = ""
-    """The member that decides between `one` and `text`."""
+    """The event field that selects between `singular` and `text`."""
 
 
 AGENT_STOPPED = "agent-stopped"
-"""The last event of a process that ended in order: whoever follows it knows that none is missing."""
+"""The last event of a clean shutdown. It tells readers that no event is missing."""
 PATHS, CONFIGURATION, NODES, AGENT = Subject
 
 KINDS: Mapping[str, EventKind] = {
@@ -252,4 +252,4 @@ KINDS: Mapping[str, EventKind] = {
         "mehr auf einmal",
     ),
 }
-"""All kinds, by what they are about."""
+"""All event kinds, grouped by category."""

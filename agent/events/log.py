@@ -1,7 +1,8 @@
-"""This node's own record of what happened in the cluster, for people and programs that follow it.
+"""This node's log of cluster events, which clients read or follow.
 
-Every event has a cursor, which only grows, also over restarts. The newest are in memory for readers; all are written to the database, at
-most once a second, where the oldest go when there are too many. Who asks from a cursor that is gone is told that there is a gap.
+Every event has a cursor that increases monotonically, even across restarts. The newest events are served from memory. All events
+are written to the database at most once per second, and the database drops the oldest when it is full. A reader whose cursor has
+expired is notified of the gap.
 """
 
 import asyncio
@@ -23,44 +24,44 @@ from store.limits import limit
 
 EVERY_SECONDS = 1.0
 AGAIN_SECONDS = 5.0
-"""How soon events that could not be written are tried again."""
+"""The retry delay after a failed write."""
 STREAM_PAGE = 200
 
 log = structlog.get_logger("events")
 
 
 class EventStore(Protocol):
-    """Where events are kept. Any method may raise UnavailableError; then nothing of that call was kept."""
+    """Durable storage for events. Any method may raise UnavailableError, in which case that call stored nothing."""
 
     async def append_events(self, rows: Sequence[tuple[int, float, bytes]]) -> None:
-        """Keep events: cursor, wall time in seconds, body. The oldest of all may go for them."""
+        """Store rows of cursor, Unix time and body. The oldest events may be dropped to make room."""
 
     async def load_events(self, after: int, limit: int) -> list[tuple[int, float, bytes]]:
-        """The first events above a cursor, in order."""
+        """Return the first `limit` events after a cursor, in order."""
 
     async def newest_events(self, span: int) -> list[tuple[int, float, bytes]]:
-        """The events of the last `span` cursors that were kept, in order."""
+        """Return the stored events within the last `span` cursors, in order."""
 
 
 class Event(NamedTuple):
-    """One event. `at` is wall time in seconds, for people; `body` is a JSON object with its `kind`, a `message` and more."""
+    """An event. `at` is an informational Unix time. `body` is a JSON object with `kind`, `message` and further fields."""
 
     cursor: int
     at: float
     body: bytes
 
     def json(self) -> bytes:
-        """The event as readers get it."""
+        """Return the JSON that readers receive."""
         return b'{"cursor":%d,"at":"%s",%s' % (self.cursor, iso(self.at).encode(), self.body[1:])
 
     @property
     def kind(self) -> str:
-        """What sort of event it is."""
+        """The kind of the event."""
         return _read_kind(self.body)
 
 
 class Page(NamedTuple):
-    """Events from a cursor on. `next` is where to go on; `gap` says that events between the cursor and the first of these are gone."""
+    """A page of events. `next` is the cursor to continue from. `gap` means that events after the requested cursor were lost."""
 
     events: tuple[Event, ...]
     next: int
@@ -76,7 +77,7 @@ _encoder = msgspec.json.Encoder()
 
 
 def _read_kind(body: bytes) -> str:
-    """The kind that a body tells; empty if it is no event's body."""
+    """Return the kind in an event body, or an empty string if the body is invalid."""
     try:
         return _kinds.decode(body).kind
     except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError):
@@ -84,11 +85,11 @@ def _read_kind(body: bytes) -> str:
 
 
 class EventLog:
-    """The log of one process. `note` may be called from the event loop's thread only, after `open`."""
+    """The event log of one process. Call `append` only from the event loop's thread, and only after `open`."""
 
     def __init__(self, journal: EventStore, wall: Callable[[], float] = time.time) -> None:
         self.unsaved = 0
-        """How many events were never written, because the database could not be."""
+        """The number of events that were dropped because the database could not be written."""
         self._journal = journal
         self._wall = wall
         self._recent: deque[Event] = deque(maxlen=limit("events_in_memory"))
@@ -103,12 +104,15 @@ class EventLog:
         self._writing: asyncio.Task[PathmeshError | None] | None = None
 
     async def open(self) -> None:
-        """Go on where the last process stopped. One that ended out of order may have shown cursors that it never wrote: none is reused."""
+        """Resume after the last stored event.
+
+        After an unclean shutdown, skip ahead. The previous process may have shown cursors that it never wrote, and none may be reused.
+        """
         rows = await self._journal.newest_events(limit("events_in_memory"))
         last = rows[-1][0] if rows else 0
         self._recent.extend(_read(rows))
-        in_order = not last or (bool(self._recent) and self._recent[-1].cursor == last and self._recent[-1].kind == AGENT_STOPPED)
-        self._cursor = last if in_order else last + limit("events")
+        clean_shutdown = not last or (bool(self._recent) and self._recent[-1].cursor == last and self._recent[-1].kind == AGENT_STOPPED)
+        self._cursor = last if clean_shutdown else last + limit("events")
 
     @property
     def newest(self) -> int:
@@ -116,7 +120,7 @@ class EventLog:
         return self._cursor
 
     def note(self, kind: str, message: str, **more: Any) -> None:
-        """Take note of an event that happens now. `message` is one line for people, `more` holds plain JSON values."""
+        """Append an event with the current time. `message` is one human-readable line, and the other fields are plain JSON values."""
         assert kind in KINDS, kind
         self._cursor += 1
         event = Event(self._cursor, self._wall(), _encoder.encode({"kind": kind, "message": message} | more))
@@ -131,46 +135,51 @@ class EventLog:
     # -- reading ------------------------------------------------------------------------------------------------------
 
     async def read(self, since: int | None, most: int) -> Page:
-        """At most so many events above the cursor, in order; without a cursor the newest. May raise UnavailableError for older ones."""
+        """Return up to `max_events` events after the cursor `since`, or the newest events if it is None.
+
+        May raise UnavailableError for events that are no longer in memory.
+        """
         recent = self._recent
         if since is None:
-            found = tuple(islice(recent, max(0, len(recent) - most), None))
-            return Page(found, self._cursor, False)
-        unheard = since > self._cursor  # of a log that is gone: what there is follows from the beginning
-        since = 0 if unheard else since
+            newest = tuple(islice(recent, max(0, len(recent) - most), None))
+            return Page(newest, self._cursor, False)
+        foreign_cursor = since > self._cursor  # from a log that no longer exists, so start from the beginning
+        since = 0 if foreign_cursor else since
         if since == self._cursor or (recent and recent[0].cursor <= since + 1):
-            return self._page(since, (e for e in recent if e.cursor > since), self._cursor, most, gap=unheard)
+            return self._page(since, (e for e in recent if e.cursor > since), self._cursor, most, gap=foreign_cursor)
         stored = await self._journal.load_events(since, most)
         oldest = await self._journal.load_events(0, 1)
         first = min([row[0] for row in oldest] + [event.cursor for event in islice(self._recent, 1)], default=since + 1)
         last = stored[-1][0] if stored else since
-        whole = len(stored) < most
-        tail = [e for e in self._recent if e.cursor > last] if whole else []
-        return self._page(since, [*_read(stored), *tail], self._cursor if whole else last, most, gap=unheard or first > since + 1)
+        reached_end = len(stored) < most
+        tail = [e for e in self._recent if e.cursor > last] if reached_end else []
+        return self._page(
+            since, [*_read(stored), *tail], self._cursor if reached_end else last, most, gap=foreign_cursor or first > since + 1
+        )
 
     def _page(self, since: int, events: Iterable[Event], end: int, most: int, *, gap: bool) -> Page:
-        """`end`: where to go on if nothing is found.
+        """Build a page and detect gaps in it. `end` is the next cursor if there are no events.
 
-        Cursors follow each other, but for the leap after a process that ended out of order: any other step is over events that were never
-        written, by this process or a former one.
+        Cursors are consecutive, except for the fixed jump after an unclean shutdown. Any other step means that this process or an
+        earlier one failed to write events.
         """
-        found = tuple(islice(events, most))
-        steps = pairwise((since, *(event.cursor for event in found)))
-        whole = all(after - before in (1, limit("events") + 1) for before, after in steps)
-        return Page(found, found[-1].cursor if found else end, gap or not whole)
+        selected = tuple(islice(events, most))
+        steps = pairwise((since, *(event.cursor for event in selected)))
+        contiguous = all(after - before in (1, limit("events") + 1) for before, after in steps)
+        return Page(selected, selected[-1].cursor if selected else end, gap or not contiguous)
 
     async def follow(self, since: int | None) -> AsyncIterator[Page]:
-        """What comes after the cursor, as it comes; without a cursor what comes from now on. Ends when the agent stops.
+        """Yield pages of events after the cursor as they arrive, until the agent stops. Without a cursor, start from now.
 
-        After `stir` there is a page too, if only an empty one.
+        `wake_followers` also causes a page to be yielded, which may be empty.
         """
         position = self._cursor if since is None else since
-        stirred = self._stirred
+        wakeups = self._stirred
         while not self._ended:
             page = await self.read(position, STREAM_PAGE)
             position = page.next
-            if page.events or page.gap or stirred != self._stirred:
-                stirred = self._stirred
+            if page.events or page.gap or wakeups != self._stirred:
+                wakeups = self._stirred
                 yield page
             elif position >= self._cursor:
                 arrived = self._arrived
@@ -179,18 +188,18 @@ class EventLog:
                     self._arrived = asyncio.Event()
 
     def stir(self) -> None:
-        """Let those who follow look up: something else that they tell has changed."""
+        """Wake all followers, because other data that their streams carry has changed."""
         self._stirred += 1
         self._arrived.set()
 
     @property
     def streams(self) -> int:
-        """How many readers follow now."""
+        """The number of readers that are following the log."""
         return self._followers.taken
 
     @contextmanager
     def following(self, holder: Holder) -> Iterator[None]:
-        """Hold a place among those who follow. UsageError `too-many-streams` beyond the user's share."""
+        """Hold one of the stream slots. Raises UsageError `too-many-streams` if the user's quota is exhausted."""
         followers = self._followers
         followers.take(holder)
         try:
@@ -201,58 +210,62 @@ class EventLog:
     # -- writing ------------------------------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Write what comes until cancelled. What cannot be written is told once and tried again."""
-        told = False
+        """Write pending events until cancelled. A failure is logged once, and the write is retried."""
+        failing = False
         while True:
             await self._wake.wait()
-            await asyncio.sleep(EVERY_SECONDS / 20)  # what caused the event goes first
+            await asyncio.sleep(EVERY_SECONDS / 20)  # give priority to the work that caused the event
             self._wake.clear()
             try:
                 await self._flush()
-                told = False
-            except PathmeshError as fault:
-                if not told:
-                    log.warning("events not written", why=fault.message)
-                told = True
+                failing = False
+            except PathmeshError as error:
+                if not failing:
+                    log.warning("events not written", why=error.message)
+                failing = True
                 self._wake.set()
-            await asyncio.sleep(AGAIN_SECONDS if told else EVERY_SECONDS)
+            await asyncio.sleep(AGAIN_SECONDS if failing else EVERY_SECONDS)
 
     def end_streams(self) -> None:
-        """Let nobody follow any longer: the agent is stopping."""
+        """End all streams, because the agent is stopping."""
         self._ended = True
         self._arrived.set()
 
     async def close(self) -> None:
-        """Write what is left."""
+        """End all streams and write the pending events."""
         self.end_streams()
         await self.save()
 
     async def save(self) -> None:
-        """Write what is not written yet. After the first event of a process its cursors are safe from being used again."""
+        """Write the pending events. Once a process has written its first event, its cursors cannot be reused."""
         try:
             await self._flush()
-        except PathmeshError as fault:
-            log.warning("events not written", why=fault.message)
+        except PathmeshError as error:
+            log.warning("events not written", why=error.message)
 
     async def _flush(self) -> None:
-        """A write goes on when its caller is cancelled, as the store's thread does: else its events would be written again, and refused."""
+        """Write the pending events in a task that is shielded from cancellation.
+
+        The store's thread finishes a write even if the caller is cancelled. Without the shield, the events would be written twice
+        and rejected.
+        """
         while self._writing is not None and not self._writing.done():
             await asyncio.shield(self._writing)
         if self._pending:
             self._writing = asyncio.create_task(self._write(tuple(self._pending)))
-            if (fault := await asyncio.shield(self._writing)) is not None:
-                raise fault
+            if (error := await asyncio.shield(self._writing)) is not None:
+                raise error
 
     async def _write(self, batch: Sequence[Event]) -> PathmeshError | None:
         try:
             await self._journal.append_events(batch)
-        except PathmeshError as fault:
-            return fault
+        except PathmeshError as error:
+            return error
         while self._pending and self._pending[0].cursor <= batch[-1].cursor:
             self._pending.popleft()
         return None
 
 
 def _read(rows: Iterable[tuple[int, float, bytes]]) -> list[Event]:
-    """The rows that are events."""
+    """Convert rows to events, skipping invalid ones."""
     return [event for event in (Event(*row) for row in rows) if event.kind]

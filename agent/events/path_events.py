@@ -1,7 +1,6 @@
-"""What became of a map's expected paths between two of its cells: events for people. Pure.
+"""Generation of events for the paths of a map, by comparing two versions of its cell. This module does no I/O.
 
-What a node knew and what it lacks are in its cell. A cell that reads unknown tells neither, so what moved meanwhile is told when it is
-known again.
+A cell lists the node's expected and missing paths. An unknown cell lists neither, so changes are reported once the cell is known again.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,24 +14,24 @@ from store.health.detail import read
 from store.health.matrix import CellState
 
 SHOWN = 8
-"""Paths that one event names."""
+"""The maximum number of paths that one event lists."""
 
 
 class PathEvent(NamedTuple):
-    """One event: its kind, the end of its message, and its members."""
+    """A path event: its kind, the last part of its message, and its additional fields."""
 
     kind: str
     what: str
     more: dict[str, Any]
 
 
-def path_events(was: CellView | None, now: CellView | None) -> Iterator[PathEvent]:
-    """What to tell of a map on one node; nothing for what the first cell says, for then nothing has moved."""
-    if was is None or now is None or was is now or CellState.UNKNOWN in (was.state, now.state):
+def path_events(old_cell: CellView | None, now: CellView | None) -> Iterator[PathEvent]:
+    """Yield the path events between two cells of a map on one node. The first cell of a map produces no events."""
+    if old_cell is None or now is None or old_cell is now or CellState.UNKNOWN in (old_cell.state, now.state):
         return
-    old, new = was.read(Gist), now.read(Gist)
+    old, new = old_cell.read(Gist), now.read(Gist)
     lost, back = _moved(old.missing_paths, new.missing_paths)
-    known, learned = set(old.baseline), set(new.baseline)
+    old_baseline, new_baseline = set(old.baseline), set(new.baseline)
     if lost:
         yield PathEvent("path-lost", f"lost {_named(lost)}", {"paths": lost[:SHOWN], "count": len(lost)})
     failed, no_longer_failed = _moved(old.failed_paths(), new.failed_paths())
@@ -40,18 +39,18 @@ def path_events(was: CellView | None, now: CellView | None) -> Iterator[PathEven
         devices = read(now.measures, MapMeasures).devs
         names = [f"{name} ({devices[name]})" if devices.get(name) else name for name in failed]
         yield PathEvent("path-failed", f"{_named(names)} failed", {"paths": failed[:SHOWN], "count": len(failed)})
-    returned = learned.intersection(back).difference(failed)
-    there = sorted(returned.union(set(no_longer_failed).intersection(new.usable_paths())))
-    if there:
-        yield PathEvent("path-back", f"has {_named(there)} again", {"paths": there[:SHOWN], "count": len(there)})
-    if known and known != learned:
+    returned = new_baseline.intersection(back).difference(failed)
+    restored = sorted(returned.union(set(no_longer_failed).intersection(new.usable_paths())))
+    if restored:
+        yield PathEvent("path-back", f"has {_named(restored)} again", {"paths": restored[:SHOWN], "count": len(restored)})
+    if old_baseline and old_baseline != new_baseline:
         source = now.read(MapDetail).paths["expected_source"]
-        more = {"before": len(known), "after": len(learned), "expected_source": source}
-        yield PathEvent("paths-expected", f"{len(learned)} paths are expected now, {len(known)} before ({source})", more)
+        fields = {"before": len(old_baseline), "after": len(new_baseline), "expected_source": source}
+        yield PathEvent("paths-expected", f"{len(new_baseline)} paths are expected now, {len(old_baseline)} before ({source})", fields)
 
 
 def _moved(before: Sequence[str], after: Sequence[str]) -> tuple[list[str], list[str]]:
-    """What came into the list and what left it, sorted."""
+    """Return the sorted lists of added and removed items."""
     return sorted(set(after) - set(before)), sorted(set(before) - set(after))
 
 
