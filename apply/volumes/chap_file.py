@@ -1,9 +1,9 @@
-"""The file with this node's CHAP credentials: for which target and portals each is. It never leaves the host.
+"""The parser of this node's CHAP file, which assigns credentials to targets and portals. The file never leaves the host.
 
-Of what the file says only the places of its faults are told, never a word of it: any of them may be a password, also where another word
-should stand. For the same reason a fault of the TOML reader is told in our words: it would quote the text, and carry all of it.
+Error messages give line numbers and never quote the file, because any word may be a password, even in the wrong place. For the same
+reason, errors of the TOML parser are replaced: they quote the text and keep a reference to all of it.
 
-Each assignment is read by itself, so that all faults are told at once, each with its line.
+Each assignment is parsed separately, so that all errors are reported together, each with its line.
 """
 
 import os
@@ -21,7 +21,7 @@ from store.limits import limit
 from store.text_decoding import InvalidText, read_text
 
 MOST_BYTES = 255
-"""The longest name or password that open-iscsi holds (AUTH_STR_MAX_LEN with its NUL)."""
+"""The longest name or password that open-iscsi can store (AUTH_STR_MAX_LEN, less the terminating NUL)."""
 
 _PAIR = ("username", "password")
 _MUTUAL = ("username_in", "password_in")
@@ -36,7 +36,7 @@ _PLACE = re.compile(r"at line ([0-9]+)")
 
 
 class Fault(NamedTuple):
-    """What is wrong, and in which line; 0: with the file as a whole."""
+    """An error in the CHAP file. Line 0 refers to the file as a whole."""
 
     line: int
     what: str
@@ -47,7 +47,7 @@ class Fault(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Chap:
-    """User and password that this node shows; and those that the target has to show, or nothing."""
+    """The initiator's CHAP credentials, and for mutual CHAP those that the target must present."""
 
     username: str
     password: str = field(repr=False)
@@ -57,41 +57,41 @@ class Chap:
 
 @dataclass(frozen=True, slots=True)
 class ChapFile:
-    """What the file says; nothing at all if something is wrong with it."""
+    """The parsed CHAP file. If it has any errors, it contains no credentials."""
 
     path: Path
     logins: Mapping[tuple[str, str], Chap] = field(default_factory=dict)
-    """By target, in lower case, and portal."""
+    """The login credentials, by lower-case target name and portal."""
     discoveries: Mapping[str, Chap] = field(default_factory=dict)
-    """For asking a portal for its targets."""
+    """The discovery credentials, by portal."""
     faults: Sequence[Fault] = ()
 
     def login(self, target: str, portal: str) -> Chap | None:
-        """The credentials for a target at a portal; both have to be what the file says."""
+        """Return the credentials for a target at a portal. Both must match."""
         return self.logins.get((target.lower(), portal))
 
 
 def read(path: Path) -> ChapFile:
-    """Read the file; one that is not there says nothing. It is not used if others can read or change it."""
+    """Read the file. A missing file has no credentials. A file that other users can read or write is rejected."""
     try:
-        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:  # a pipe must not hold anybody up
-            about = os.fstat(file.fileno())
-            if not stat.S_ISREG(about.st_mode):
+        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NONBLOCK)) as file:  # do not block on a FIFO
+            status = os.fstat(file.fileno())
+            if not stat.S_ISREG(status.st_mode):
                 return ChapFile(path, faults=[Fault(0, "it is no file")])
             data = file.read(limit("chap_file_bytes") + 1)
     except FileNotFoundError:
         return ChapFile(path)
     except OSError as error:
         return ChapFile(path, faults=[Fault(0, error.strerror or "it cannot be read")])
-    faults = list(_open_to_others(path, about))
+    errors = list(_open_to_others(path, status))
     if len(data) > limit("chap_file_bytes"):
-        return ChapFile(path, faults=[*faults, Fault(0, f"it has more than {limit('chap_file_bytes')} bytes")])
-    found = parse(path, data)
-    return found if not faults else ChapFile(path, faults=[*faults, *found.faults])
+        return ChapFile(path, faults=[*errors, Fault(0, f"it has more than {limit('chap_file_bytes')} bytes")])
+    parsed = parse(path, data)
+    return parsed if not errors else ChapFile(path, faults=[*errors, *parsed.faults])
 
 
 def _open_to_others(path: Path, about: os.stat_result) -> Iterator[Fault]:
-    """Group bits also stand for what an access list grants."""
+    """Yield errors for an unsafe owner or mode. The group bits also reflect access that an ACL grants."""
     if about.st_uid not in (0, os.geteuid()):
         yield Fault(0, f"it belongs to the user {about.st_uid}, not to root: `chown root {path}`, and change the passwords")
     if about.st_mode & 0o077:
@@ -99,21 +99,21 @@ def _open_to_others(path: Path, about: os.stat_result) -> Iterator[Fault]:
 
 
 def parse(path: Path, data: bytes) -> ChapFile:
-    """What these bytes say; with faults they say nothing else."""
+    """Parse the file's content. If there are errors, the result contains no credentials."""
     try:
         text = read_text(data)
-    except InvalidText as error:  # its words would show a piece of a password
+    except InvalidText as error:  # its message could reveal part of a password
         return ChapFile(path, faults=[Fault(issue.line, "a character is not UTF-8") for issue in error.issues])
-    reading = _Reading()
-    for part in _parts(text.split("\n"), reading.faults):
-        reading.take(part)
-    if reading.faults:
-        return ChapFile(path, faults=sorted(reading.faults))
-    return ChapFile(path, reading.logins, reading.discoveries)
+    parser = _Reading()
+    for table in _parts(text.split("\n"), parser.faults):
+        parser.take(table)
+    if parser.faults:
+        return ChapFile(path, faults=sorted(parser.faults))
+    return ChapFile(path, parser.logins, parser.discoveries)
 
 
 class _Part(NamedTuple):
-    """A `[[login]]` or `[[discovery]]`: the line in which it begins, and its assignments, each with the lines up to the next."""
+    """A `[[login]]` or `[[discovery]]` table. Each assignment has its line number, its name, and its lines up to the next one."""
 
     kind: str
     line: int
@@ -121,23 +121,23 @@ class _Part(NamedTuple):
 
 
 def _parts(lines: Sequence[str], faults: list[Fault]) -> list[_Part]:
-    parts: list[_Part] = []
+    tables: list[_Part] = []
     for number, line in enumerate(lines, start=1):
         head, assignment = _PART.fullmatch(line), _ASSIGNMENT.match(line)
         if head is not None:
             if head[1] not in _NAMES:
                 faults.append(Fault(number, "expected [[login]] or [[discovery]]"))
-            parts.append(_Part(head[1] if head[1] in _NAMES else "login", number, []))
+            tables.append(_Part(head[1] if head[1] in _NAMES else "login", number, []))
         elif assignment is not None:
-            if not parts:
+            if not tables:
                 faults.append(Fault(number, "expected [[login]] or [[discovery]] before it"))
-                parts.append(_Part("login", number, []))
-            parts[-1].assignments.append((number, assignment[1], [line]))
-        elif parts and parts[-1].assignments:
-            parts[-1].assignments[-1][2].append(line)
+                tables.append(_Part("login", number, []))
+            tables[-1].assignments.append((number, assignment[1], [line]))
+        elif tables and tables[-1].assignments:
+            tables[-1].assignments[-1][2].append(line)
         elif _says_something(line):
             faults.append(Fault(number, _EXPECTED))
-    return parts
+    return tables
 
 
 def _says_something(line: str) -> bool:
@@ -145,18 +145,18 @@ def _says_something(line: str) -> bool:
 
 
 def _toml(name: str, text: list[str]) -> tuple[object, int]:
-    """What is assigned to the name; or None, and in which of these lines (from 0) TOML ends."""
+    """Parse one assignment. Return its value, or None and the zero-based index of the line at which parsing failed."""
     try:
         return tomllib.loads("\n".join(text))[name], 0
     except RecursionError:
         return None, 0
     except ValueError as error:
-        place = _PLACE.search(str(error))
-        return None, min(int(place[1]), len(text)) - 1 if place else 0
+        position = _PLACE.search(str(error))
+        return None, min(int(position[1]), len(text)) - 1 if position else 0
 
 
 class _Reading:
-    """What was read so far."""
+    """The credentials and errors collected so far."""
 
     def __init__(self) -> None:
         self.logins: dict[tuple[str, str], Chap] = {}
@@ -165,7 +165,7 @@ class _Reading:
         self._lines: dict[tuple[str, str], int] = {}
 
     def take(self, part: _Part) -> None:
-        """Read one part; what is wrong in it is added to the faults."""
+        """Validate one table, and add either its credentials or its errors."""
         before = len(self.faults)
         lines: dict[str, int] = {}
         values: dict[str, object] = {}
@@ -177,20 +177,20 @@ class _Reading:
             else:
                 lines[name] = number
                 values[name] = self._value(number, name, text)
-        wanted = [name for name in _NAMES[part.kind] if name not in _MUTUAL or any(other in lines for other in _MUTUAL)]
-        missing = [name for name in wanted if name not in lines]
+        required = [name for name in _NAMES[part.kind] if name not in _MUTUAL or any(other in lines for other in _MUTUAL)]
+        missing = [name for name in required if name not in lines]
         if missing:
             self._fault(part.line, f"[[{part.kind}]] lacks {' and '.join(missing)}")
         portals = self._portals(lines.get("portals", 0), values.get("portals"))
-        words = {name: self._word(lines[name], name, values[name]) for name in lines if name != "portals"}
-        if words.get("password_in") and words["password_in"] == words.get("password"):
+        strings = {name: self._word(lines[name], name, values[name]) for name in lines if name != "portals"}
+        if strings.get("password_in") and strings["password_in"] == strings.get("password"):
             self._fault(lines["password_in"], "password_in is the same as password: open-iscsi refuses that (RFC 7143, section 9.2.1)")
-        target = words.pop("target", "").lower()
+        target = strings.pop("target", "").lower()
         others = {self._lines.setdefault((target, portal), part.line) for portal in portals} - {part.line}
         if others:
             self._fault(lines["portals"], f"there are credentials for one of these portals in the part of line {min(others)} already")
         if len(self.faults) == before:
-            chap = Chap(**words)
+            chap = Chap(**strings)
             if part.kind == "login":
                 self.logins.update({(target, portal): chap for portal in portals})
             else:
@@ -200,22 +200,25 @@ class _Reading:
         self.faults.append(Fault(line, what))
 
     def _value(self, line: int, name: str, text: list[str]) -> object:
-        """What is assigned; None if that cannot be read. A value may go over several lines, or something else may follow it."""
-        found, wrong = _toml(name, text)
-        if found is None and len(text) > 1:
-            alone, _ = _toml(name, text[:1])
-            if alone is not None:
-                self._fault(line + next((number for number, more in enumerate(text) if number and _says_something(more)), wrong), _EXPECTED)
-                return alone
-        if found is None:
-            written = "['10.0.1.10', '10.0.2.10']" if name == "portals" else "'text'"
-            self._fault(line + wrong, f"{name} cannot be read; write {name} = {written}")
-        return found
+        """Return the assigned value, or None if it is invalid. A value may span several lines, or be followed by stray text."""
+        value, error_offset = _toml(name, text)
+        if value is None and len(text) > 1:
+            first_line_value, _ = _toml(name, text[:1])
+            if first_line_value is not None:
+                self._fault(
+                    line + next((number for number, following in enumerate(text) if number and _says_something(following)), error_offset),
+                    _EXPECTED,
+                )
+                return first_line_value
+        if value is None:
+            example = "['10.0.1.10', '10.0.2.10']" if name == "portals" else "'text'"
+            self._fault(line + error_offset, f"{name} cannot be read; write {name} = {example}")
+        return value
 
     def _word(self, line: int, name: str, value: object) -> str:
-        """A name or a password, as open-iscsi can keep it in a line of its records."""
+        """Return a name or password if it fits into one line of an open-iscsi record. Otherwise add an error."""
         if value is None:
-            return ""  # that was told
+            return ""  # the error was already recorded
         if not isinstance(value, str):
             self._fault(line, f"{name} is no text; write {name} = 'text'")
         elif name == "target" and not TARGET_NAME.fullmatch(value.lower()):

@@ -1,7 +1,7 @@
-"""The volumes of storages whose volumes are maps, and the checks before a storage or a volume is used on a node.
+"""Resolution of volume names, and the checks before a storage or a volume is used on a node.
 
-A volume is `<storage>:<WWID>`, raw, at `/dev/disk/by-id/dm-uuid-mpath-<WWID>`: that name belongs to the map alone, whatever its alias,
-and never to a single path.
+A volume of a storage of maps is a raw device named `<storage>:<WWID>`, at `/dev/disk/by-id/dm-uuid-mpath-<WWID>`. That path always
+refers to the map, whatever its alias, and never to a single path.
 """
 
 import os
@@ -22,12 +22,15 @@ _LOGICAL_VOLUME = re.compile(r"(?!\.{1,2}$)[a-zA-Z0-9+_.][a-zA-Z0-9+_.-]{0,126}"
 
 
 def volumes_of(storage: Storage, model: Model) -> tuple[str, ...]:
-    """The WWIDs that a storage may have as volumes: allow-listed, and in its `wwids` if it has them."""
+    """Return the WWIDs that a storage offers as volumes. They are allow-listed, and in its `wwids` if that option is set."""
     return tuple(wwid for wwid, lun in sorted(model.luns.items()) if lun.enabled and storage.exposes(wwid))
 
 
 def usable_storage(model: Model, name: str, node: str) -> Storage:
-    """A storage that may be used on a node; UsageError `not-found`, `storage-disabled` or `not-on-node`, for its bases too."""
+    """Return a storage after checking that it and its bases may be used on a node.
+
+    Raises UsageError `not-found`, `storage-disabled` or `not-on-node`.
+    """
     storage = model.storages.get(name)
     if storage is None:
         raise UsageError(f"there is no storage {name[:80]!r}", code="not-found", hint="see `pathmesh storage ls`")
@@ -42,19 +45,19 @@ def usable_storage(model: Model, name: str, node: str) -> Storage:
 
 
 def base_map(model: Model, storage: Storage) -> str:
-    """The WWID of the map that an `lvm` storage stands on; UsageError `no-base` or `broken-base` if none is named that can be used."""
+    """Return the WWID of the base LUN of an `lvm` storage. Raises UsageError `no-base` or `broken-base`."""
     if storage.base is None:
         hint = f"pathmesh storage set {storage.id} base=<storage>:<WWID>"
         raise UsageError(f"the storage {storage.id} names no LUN to stand on: it has no base", code="no-base", hint=hint)
     base, wwid = model.storages[storage.base[0]], storage.base[1]
     if wwid not in volumes_of(base, model):
-        why = f"the storage {base.id} does not offer it" if wwid in model.luns else "it is not allow-listed"
-        raise UsageError(f"the LUN {wwid} under the storage {storage.id} cannot be used: {why}", code="broken-base")
+        reason = f"the storage {base.id} does not offer it" if wwid in model.luns else "it is not allow-listed"
+        raise UsageError(f"the LUN {wwid} under the storage {storage.id} cannot be used: {reason}", code="broken-base")
     return wwid
 
 
 def chosen_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[str, ...]:
-    """The WWIDs that are meant by `volume`: a WWID, an alias or `<storage>:<WWID>`; all for None. UsageError `no-such-volume`."""
+    """Resolve a WWID, an alias or `<storage>:<WWID>` to WWIDs. None selects all volumes. Raises UsageError `no-such-volume`."""
     offered = volumes_of(storage, model)
     if volume is None:
         return offered
@@ -67,7 +70,7 @@ def chosen_volumes(model: Model, storage: Storage, volume: str | None) -> tuple[
 
 
 def logical_volumes(storage: Storage, volumes: Collection[str]) -> tuple[str, ...]:
-    """The names of the logical volumes that are meant: NAME, `<group>/NAME` or `<storage>:NAME`. UsageError `no-such-volume`."""
+    """Resolve NAME, `<group>/NAME` or `<storage>:NAME` to logical volume names. Raises UsageError `no-such-volume`."""
     names = []
     for volume in volumes:
         name = volume.removeprefix(f"{storage.id}:").removeprefix(f"{storage.options['vgname']}/")
@@ -79,7 +82,7 @@ def logical_volumes(storage: Storage, volumes: Collection[str]) -> tuple[str, ..
 
 
 def device_number(node: Path) -> str:
-    """`major:minor` of a block device's node, "" for anything else."""
+    """Return the `major:minor` of a block device node, or an empty string for anything else."""
     try:
         status = node.stat()
     except OSError:
@@ -88,9 +91,9 @@ def device_number(node: Path) -> str:
 
 
 def check_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], str] = device_number) -> str:
-    """The device path of a LUN's map on this host, once it is known to lead to that map and to nothing else.
+    """Return the device path of a LUN's map, after verifying that it resolves to exactly that map.
 
-    UnavailableError `device-missing` or `wrong-device`.
+    Raises UnavailableError `device-missing` or `wrong-device`.
     """
     path = device_path(wwid)
     link = root / path.lstrip("/")
@@ -98,9 +101,9 @@ def check_device(wwid: str, root: Path = Path("/"), number_of: Callable[[Path], 
         message = f"{path}: there is no such device on this node"
         raise UnavailableError(message, code=DEVICE_MISSING)
     node = link.resolve()
-    found = kind_of(number_of(node), root)
-    if found != ("map", wwid):
-        what = f"the {found[0]} of {found[1]}" if found[1] else "something else"
-        message = f"{path} leads to {node.name}, which is {what} and not the map of this LUN"
+    actual = kind_of(number_of(node), root)
+    if actual != ("map", wwid):
+        description = f"the {actual[0]} of {actual[1]}" if actual[1] else "something else"
+        message = f"{path} leads to {node.name}, which is {description} and not the map of this LUN"
         raise UnavailableError(message, code=WRONG_DEVICE)
     return path

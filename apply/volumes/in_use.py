@@ -1,8 +1,8 @@
-"""Whether a LUN's map may lose its place in the allow-list: what on this host stands on it.
+"""The check of whether a LUN's map is in use on this host, which blocks its removal from the allow-list.
 
-Anything that holds the map holds it back: a device-mapper device above it (a partition, a logical volume, an encrypted volume), a mount or
-swap area on it or on anything above it, a line in fstab that names it, an open count. Of a map that is not there the lines of fstab tell
-that name it by its WWID, or by the name that it has by our configuration: they mean it also while its paths are away.
+A map is in use if it has a holder (a partition, a logical volume or an encrypted volume), a mount, a swap area, an fstab entry, or
+a non-zero open count. A map that does not exist is in use if fstab refers to it by WWID or by its configured name, because the
+entry still applies while the paths are down.
 """
 
 import asyncio
@@ -18,28 +18,28 @@ from store.errors import UnavailableError
 
 PROBE_SECONDS = 5.0
 _COUNTS = 3
-"""So often the openers are counted while programs of our own may be among them."""
+"""How often the open count is read while the agent's own programs may be contributing to it."""
 _ESCAPE = re.compile(r"\\([0-7]{3})")
 _PARTITION = re.compile(r"(?:-part|p)?[0-9]+")
 _BY = {"UUID": "by-uuid", "LABEL": "by-label", "PARTUUID": "by-partuuid", "PARTLABEL": "by-partlabel"}
 
 
 class InUse(Protocol):
-    """The guard before pruning."""
+    """The usage check that runs before a LUN is pruned."""
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        """What uses the LUN on this host, in a few words; empty if nothing does. `name` is what its map is, or was last, called."""
+        """Return a short description of the LUN's user on this host, or an empty string. `name` is the map's current or last name."""
 
 
 class NothingInUse:
-    """The guard of a simulated host, whose maps are no block devices."""
+    """The usage check of a simulated host, whose maps are not block devices."""
 
     async def reason(self, wwid: str, name: str = "") -> str:
         return ""
 
 
 class HostInUse:
-    """The guard of a real host. `root` is where /sys, /proc, /dev and /etc are found."""
+    """The usage check of a real host. `root` contains /sys, /proc, /dev and /etc."""
 
     def __init__(self, root: Path = Path("/"), programs: Programs | None = None) -> None:
         self._sysfs = Sysfs(root / "sys")
@@ -47,16 +47,19 @@ class HostInUse:
         self._programs = programs or HostPrograms()
 
     async def reason(self, wwid: str, name: str = "") -> str:
-        found = await asyncio.to_thread(self._seen, wwid, name)
-        return await self._open_count(wwid) if found is None else found
+        usage = await asyncio.to_thread(self._seen, wwid, name)
+        return await self._open_count(wwid) if usage is None else usage
 
     def _seen(self, wwid: str, name: str) -> str | None:
-        """What files tell; empty if there is no such map and none is waited for, None if there is one and they name no user of it."""
+        """Return the user that sysfs, /proc or fstab shows.
+
+        If there is none, return an empty string if the map does not exist, and None if it does and its open count must be checked.
+        """
         block = self._sysfs.root / "block"
         try:
             next(block.iterdir(), None)
-        except OSError as fault:
-            return f"whether there is a map of it cannot be told: {block}: {fault.strerror}"
+        except OSError as error:
+            return f"whether there is a map of it cannot be told: {block}: {error.strerror}"
         device = self._sysfs.find_map(wwid)
         if device is None:
             return self._in_fstab(lambda spec: _means(spec, wwid, name))
@@ -79,16 +82,16 @@ class HostInUse:
                 return "used as swap"
         return ""
 
-    def _in_fstab(self, means: Callable[[str], bool]) -> str:
-        """The first line of fstab whose device, as a path, is the one that is meant."""
+    def _in_fstab(self, matches: Callable[[str], bool]) -> str:
+        """Describe the first fstab entry whose device path satisfies `matches`, or return an empty string."""
         for line in _read(self._root / "etc" / "fstab").splitlines():
             fields = line.split()
-            if fields and not fields[0].startswith("#") and means(_device_of(fields[0])):
+            if fields and not fields[0].startswith("#") and matches(_device_of(fields[0])):
                 return f"named in fstab for {fields[1] if len(fields) > 1 else fields[0]}"
         return ""
 
     def _node(self, device: str) -> str:
-        """The kernel name of a device node, through its links."""
+        """Return the kernel name of a device node, following symbolic links."""
         if not device.startswith("/dev/"):
             return ""
         with contextlib.suppress(OSError, RuntimeError):
@@ -96,10 +99,11 @@ class HostInUse:
         return ""
 
     async def _open_count(self, wwid: str) -> str:
-        """A process that merely opened the map (a virtual machine) shows in the open count alone, which only dmsetup tells.
+        """Describe the map's open count, or return an empty string if it is zero.
 
-        What cannot be told counts as in use: a line too many harms nobody. Our own look at LVM, which has every device open for a moment,
-        is waited for.
+        A process that has only opened the map, such as a virtual machine, appears only in this count, which only dmsetup reports.
+        An unknown count is treated as in use, because an extra allow-list line is harmless. The agent's own LVM queries briefly
+        open every device, so they are awaited first.
         """
         argv = ("dmsetup", "info", "--columns", "--noheadings", "-o", "open", "--uuid", f"mpath-{wwid}")
         count = ""
@@ -107,8 +111,8 @@ class HostInUse:
             await self._programs.readers(PROBE_SECONDS)
             try:
                 output = await self._programs.run(*argv, seconds=PROBE_SECONDS)
-            except UnavailableError as fault:
-                return f"whether it is open cannot be told: {fault.message}"
+            except UnavailableError as error:
+                return f"whether it is open cannot be told: {error.message}"
             count = output.stdout.strip()
             if output.status or not count.isdecimal():
                 return "dmsetup does not say whether it is open"
@@ -120,24 +124,27 @@ class HostInUse:
 
 
 def _source(fields: list[str]) -> str:
-    """What is mounted, of a line of mountinfo (proc_pid_mountinfo(5)): a file system over several devices has a number of its own."""
-    mark = fields.index("-") if "-" in fields else len(fields)
-    return _unescaped(fields[mark + 2]) if mark + 2 < len(fields) else ""
+    """Return the mount source in a mountinfo line (proc_pid_mountinfo(5)).
+
+    The source is needed because a file system that spans several devices has a device number of its own.
+    """
+    separator = fields.index("-") if "-" in fields else len(fields)
+    return _unescaped(fields[separator + 2]) if separator + 2 < len(fields) else ""
 
 
 def _unescaped(text: str) -> str:
-    return _ESCAPE.sub(lambda found: chr(int(found[1], 8)), text)
+    return _ESCAPE.sub(lambda match: chr(int(match[1], 8)), text)
 
 
 def _device_of(spec: str) -> str:
-    """The device path behind an fstab entry (fstab(5): tags, and blanks as octal escapes)."""
+    """Return the device path of an fstab entry, resolving tags and octal escapes (fstab(5))."""
     text = _unescaped(spec)
     tag, equals, value = text.partition("=")
     return f"/dev/disk/{_BY[tag]}/{value.strip(chr(34))}" if equals and tag in _BY else text
 
 
 def _means(device: str, wwid: str, name: str) -> bool:
-    """Whether a path means the map of a LUN or a partition of it, by the WWID or the name in it, whatever is there now."""
+    """Return whether a path refers to a LUN's map or a partition of it, by WWID or by name. The device need not exist."""
     directory, _, last = device.rpartition("/")
     if directory == "/dev/disk/by-id" and (wwid in last or f"wwn-0x{wwid[1:]}" in last):
         return True
@@ -145,17 +152,17 @@ def _means(device: str, wwid: str, name: str) -> bool:
 
 
 def _names(device: str, names: Collection[str]) -> bool:
-    """Whether a path goes by one of these names of maps, for the map or a partition of it."""
+    """Return whether a path refers to a map with one of these names, or to a partition of it."""
     directory, _, last = device.rpartition("/")
     if directory not in ("/dev/mapper", "/dev/disk/by-id"):
         return False
     last = last.removeprefix("dm-name-")
-    rests = (last.removeprefix(known) for known in names if last.startswith(known))
-    return any(not rest or _PARTITION.fullmatch(rest) for rest in rests)
+    suffixes = (last.removeprefix(name) for name in names if last.startswith(name))
+    return any(not suffix or _PARTITION.fullmatch(suffix) for suffix in suffixes)
 
 
 def place_in_fstab(fstab: str, name: str) -> str:
-    """Where this text of fstab mounts the map of that name, or a partition of it; empty if no line goes by the name."""
+    """Return the mount point that this fstab text has for the named map or a partition of it, or an empty string."""
     for line in fstab.splitlines():
         fields = line.split()
         if len(fields) > 1 and not fields[0].startswith("#") and _names(_device_of(fields[0]), {name}):

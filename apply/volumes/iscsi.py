@@ -1,4 +1,4 @@
-"""Logging in to an iSCSI target with `iscsiadm`, with credentials where the host's file has some. Nothing here ever logs out."""
+"""Login to iSCSI targets with `iscsiadm`, using the host's CHAP file if it has credentials. This module never logs out."""
 
 import asyncio
 import time
@@ -17,10 +17,10 @@ from store.codes.storages import ISCSID_DOWN, LOGIN_FAILED, LOGIN_REFUSED, PORTA
 from store.errors import UnavailableError
 
 LOGIN_SECONDS = 150.0
-"""A login that nobody answers ends after open-iscsi's own patience: 8 tries of 15 s with its defaults. It is never killed half-way."""
+"""Longer than open-iscsi's own login timeout, which is 8 attempts of 15 s by default. A login is never killed half-way."""
 RECORD_SECONDS = 60.0
 LOCK_SECONDS = 30.0
-"""How long open-iscsi itself waits for the lock of its records."""
+"""How long to wait for the lock on open-iscsi's records. open-iscsi itself waits as long."""
 _SESSION_EXISTS = 15
 _LOGIN_FAILED = 19
 _NO_RECORDS = 21
@@ -35,26 +35,28 @@ MEANINGS: Mapping[int, tuple[Code, str]] = {
     _LOGIN_FAILED: (LOGIN_REFUSED, "the target refuses the login, or is not at this portal"),
     20: (ISCSID_DOWN, "iscsid does not run"),
 }
-"""What iscsiadm's exit status means (iscsiadm(8)); of a host that is not let in more is told."""
+"""The code and message for each exit status of iscsiadm(8). Authorization failures get a more detailed message elsewhere."""
 
 
 async def login(programs: Programs, target: str, at: str, interface: str, credentials: Path, root: Path = Path("/")) -> None:
-    """Log in to a target at one portal through one interface; one that is logged in already is fine.
+    """Log in to a target at one portal through one interface. An existing session counts as success.
 
-    If there is no record of this way one is made, and of this way alone: asking the target for its portals would make one of each that
-    it offers, and where iscsid.conf says `node.startup = automatic` the host would log in to all of them at its next boot.
+    A missing node record is created for this portal and interface only. A discovery would create records for all of the target's
+    portals. With `node.startup = automatic` in iscsid.conf, the host would then log in to all of them at its next boot.
 
-    What the file `credentials` says of this target at this portal is put into the record. If it says nothing the record stays as it is:
-    it may have credentials that were put there by hand, or by a file that was lost, and without them the LUNs would be gone after the
-    next boot. The record of a session that is there is not touched. UnavailableError says why there is none.
+    If the file `credentials` has an entry for this target and portal, it is written to the record. Otherwise the record is left
+    unchanged. It may contain credentials that were set manually or by a lost file, and without them the LUNs would be missing after
+    the next boot. The record of an existing session is never changed.
+
+    Raises UnavailableError if the login fails.
     """
     node = ("iscsiadm", "--mode", "node", "--targetname", target, "--portal", at, "--interface", interface)
-    title = f"{target} at {at}"
+    label = f"{target} at {at}"
 
     def records() -> list[Path]:
         return session_records(root, target, at, interface)
 
-    with _files_of(title):
+    with _files_of(label):
         record = await programs.run(*node, seconds=RECORD_SECONDS)
         if record.status == _NO_RECORDS:
             replaced = await asyncio.to_thread(replaced_settings, root, target, at)
@@ -62,57 +64,57 @@ async def login(programs: Programs, target: str, at: str, interface: str, creden
             if output.status:
                 raise _fault(output, target, at)
             if replaced:
-                await _put(root, records, replaced, title)
+                await _put(root, records, replaced, label)
         file = await asyncio.to_thread(chap_file.read, credentials)
         chap = file.login(target, at)
         if chap is not None and not (await asyncio.to_thread(sessions, root))[target.lower(), at, interface.lower()]:
-            await _put(root, records, _values("node.session.auth", chap), title)
+            await _put(root, records, _values("node.session.auth", chap), label)
         output = await programs.change(*node, "--login", seconds=LOGIN_SECONDS)
         if output.status not in (0, _SESSION_EXISTS):
-            why = _refusal(output.status, file, chap, by_hand="node.session.auth.authmethod = CHAP" in record.stdout)
-            raise UnavailableError(f"{title}: {why}", code=LOGIN_REFUSED) if why else _fault(output, target, at)
+            reason = _refusal(output.status, file, chap, by_hand="node.session.auth.authmethod = CHAP" in record.stdout)
+            raise UnavailableError(f"{label}: {reason}", code=LOGIN_REFUSED) if reason else _fault(output, target, at)
 
 
 async def prepare_discovery(programs: Programs, at: str, chap: Chap, root: Path = Path("/")) -> None:
-    """Put the credentials for asking a portal for its targets where `iscsiadm --mode discoverydb` takes them from. Nobody is asked.
+    """Write a portal's discovery credentials into the record that `iscsiadm --mode discoverydb` uses. No discovery is run.
 
-    A record that is made for that is kept from iscsid, which would ask by itself, and log in to all that it finds.
+    A new record has `use_discoveryd` disabled. Otherwise iscsid would run discoveries and log in to every target that it finds.
     """
-    values, title = _values("discovery.sendtargets.auth", chap), f"discovery at {at}"
-    with _files_of(title):
+    values, label = _values("discovery.sendtargets.auth", chap), f"discovery at {at}"
+    with _files_of(label):
         if not await asyncio.to_thread(discovery_records, root, at):
             new = ("iscsiadm", "--mode", "discoverydb", "--type", "sendtargets", "--portal", at, "--op", "new")
             output = await programs.change(*new, seconds=RECORD_SECONDS)
             if output.status:
                 raise _fault(output, "discovery", at)
             values |= {"discovery.sendtargets.use_discoveryd": "No"}
-        await _put(root, lambda: discovery_records(root, at), values, title)
+        await _put(root, lambda: discovery_records(root, at), values, label)
 
 
 @contextmanager
-def _files_of(title: str) -> Iterator[None]:
-    """Tell what open-iscsi's files refuse as any other reason for no login: else nobody hears of it, and it is tried all the time."""
+def _files_of(label: str) -> Iterator[None]:
+    """Convert an OSError on open-iscsi's files into a login failure. Otherwise it would go unreported and be retried constantly."""
     try:
         yield
     except OSError as error:
-        message = f"{title}: open-iscsi's records cannot be read or written: {error.strerror or 'an unknown fault'}"
+        message = f"{label}: open-iscsi's records cannot be read or written: {error.strerror or 'an unknown fault'}"
         raise UnavailableError(message, code=LOGIN_FAILED, hint="may the agent write below /etc/iscsi and /var/lib/iscsi?") from None
 
 
-async def _put(root: Path, find: Callable[[], list[Path]], values: Mapping[str, str], title: str) -> None:
-    """Put the values into all records that `find` finds; there has to be one."""
+async def _put(root: Path, find: Callable[[], list[Path]], values: Mapping[str, str], label: str) -> None:
+    """Write the values into all records that `find` returns. At least one record must exist."""
 
     def put_all() -> bool:
-        found = find()
-        if not found:
+        records = find()
+        if not records:
             raise FileNotFoundError(2, "open-iscsi's record of it was not found")
-        return all(put(root, record, values) for record in found)
+        return all(put(root, record, values) for record in records)
 
-    due = time.monotonic() + LOCK_SECONDS
+    deadline = time.monotonic() + LOCK_SECONDS
     while not await asyncio.to_thread(put_all):
-        if time.monotonic() > due:
+        if time.monotonic() > deadline:
             hint = "if no iscsiadm runs, remove /run/lock/iscsi/lock.write"
-            raise UnavailableError(f"{title}: open-iscsi's records are locked all the time", code=LOGIN_FAILED, hint=hint)
+            raise UnavailableError(f"{label}: open-iscsi's records are locked all the time", code=LOGIN_FAILED, hint=hint)
         await asyncio.sleep(0.05)
 
 
@@ -127,10 +129,10 @@ def _values(part: str, chap: Chap) -> dict[str, str]:
 
 
 def _refusal(status: int, file: ChapFile, chap: Chap | None, *, by_hand: bool) -> str:
-    """What a login failed for if credentials may be to blame, else nothing.
+    """Return the reason for a failed login if credentials may be the cause, and otherwise an empty string.
 
-    A target says the same for wrong credentials, for none, and for a host that it does not know. One that cannot show its own is refused by
-    iscsid, which says the same then as for a target that is not there.
+    A target responds identically to wrong credentials, missing credentials and an unknown initiator. If a target fails mutual CHAP,
+    iscsid rejects it with the same status as for a target that does not exist.
     """
     if status == _LOGIN_FAILED and chap is not None and chap.username_in:
         return f"the target is not at this portal, or does not show the username_in and password_in that {file.path} has for it"
@@ -138,12 +140,12 @@ def _refusal(status: int, file: ChapFile, chap: Chap | None, *, by_hand: bool) -
         return ""
     if chap is not None:
         return f"the target refuses the credentials that {file.path} has for it, or this host's name"
-    why = f"{file.path} is not used: {file.faults[0]}" if file.faults else f"{file.path} has none for this target at this portal"
+    detail = f"{file.path} is not used: {file.faults[0]}" if file.faults else f"{file.path} has none for this target at this portal"
     if by_hand:
-        return f"the target refuses the credentials in open-iscsi's record, or this host's name; {why}"
-    return f"the target wants credentials, or does not know this host's name; {why}"
+        return f"the target refuses the credentials in open-iscsi's record, or this host's name; {detail}"
+    return f"the target wants credentials, or does not know this host's name; {detail}"
 
 
 def _fault(output: Output, target: str, at: str) -> UnavailableError:
-    code, what = MEANINGS.get(output.status, (LOGIN_FAILED, output.complaint))
-    return UnavailableError(f"{target} at {at}: {what}", code=code)
+    code, message = MEANINGS.get(output.status, (LOGIN_FAILED, output.complaint))
+    return UnavailableError(f"{target} at {at}: {message}", code=code)

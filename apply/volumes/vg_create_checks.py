@@ -1,4 +1,4 @@
-"""What stands against making a volume group on a LUN's map: pure."""
+"""The checks before a volume group is created on a LUN's map. This module does no I/O."""
 
 from collections.abc import Collection
 
@@ -10,33 +10,33 @@ from store.errors import UsageError
 
 
 def check_creation(report: Report, wwid: str, name: str, signatures: Collection[str]) -> None:
-    """Whether the group `name` may be made on a LUN's map; UsageError that says why not.
+    """Raise UsageError unless the volume group `name` may be created on the LUN's map.
 
-    `signatures` are the types of what is written on the map (wipefs(8)). Nothing is ever wiped: who wants to give up what is there does
-    that with the tools that wrote it.
+    `signatures` contains the signature types on the map (wipefs(8)). Pathmesh never wipes anything. An admin must remove existing
+    data with the tools that created it.
     """
-    of_lun = [device for device in report.devices if device.wwid == wwid]
-    paths = [device.name for device in of_lun if device.kind == "path"]
+    lun_devices = [device for device in report.devices if device.wwid == wwid]
+    paths = [device.name for device in lun_devices if device.kind == "path"]
     if paths:
         hint = "set multipath_component_detection = 1 in lvm.conf, or let its filter or devices file leave out the paths"
         raise UsageError(f"LVM would use single paths of the LUN {wwid}: {', '.join(paths[:4])}", code="lvm-sees-paths", hint=hint)
-    found = next((device for device in of_lun if device.kind == "map"), None)
-    if found is None:
+    map_device = next((device for device in lun_devices if device.kind == "map"), None)
+    if map_device is None:
         raise UsageError(
             f"LVM does not look at the map of the LUN {wwid}", code=LVM_IGNORES_MAP, hint=advice(LVM_IGNORES_MAP, DEVICE=device_path(wwid))
         )
-    if found.group == name:
+    if map_device.group == name:
         raise UsageError(f"the volume group {name} is on the LUN {wwid} already", code="exists", hint="nothing has to be made")
-    if found.group:
-        raise UsageError(f"the LUN {wwid} belongs to the volume group {found.group}", code="in-use", hint="choose another LUN")
-    if found.used:
+    if map_device.group:
+        raise UsageError(f"the LUN {wwid} belongs to the volume group {map_device.group}", code="in-use", hint="choose another LUN")
+    if map_device.used:
         message = f"the LUN {wwid} belongs to a volume group whose metadata is on devices that are not there"
         raise UsageError(message, code="in-use", hint="bring its other devices back, or clear it: pvremove")
     if report.named(name):
         hint = "choose another `vgname`, or name the LUN under it as `base`"
         raise UsageError(f"there is a volume group {name} already, on another device", code="vg-exists", hint=hint)
-    foreign = sorted(set(signatures) - ({"LVM2_member"} if found.member else set()))
-    if foreign or any(device.kind == "partition" for device in of_lun):
-        what = ", ".join(foreign[:4]) or "partitions"
+    foreign = sorted(set(signatures) - ({"LVM2_member"} if map_device.member else set()))
+    if foreign or any(device.kind == "partition" for device in lun_devices):
+        contents = ", ".join(foreign[:4]) or "partitions"
         hint = "if nobody needs it any more, clear it by hand on one node: wipefs"
-        raise UsageError(f"the LUN {wwid} is not empty: {what} is on it", code="foreign-signature", hint=hint)
+        raise UsageError(f"the LUN {wwid} is not empty: {contents} is on it", code="foreign-signature", hint=hint)

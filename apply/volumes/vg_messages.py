@@ -1,4 +1,4 @@
-"""What a node tells of a volume group in words, with the facts of the case: pure."""
+"""Human-readable messages for the problems of a volume group. This module does no I/O."""
 
 from collections.abc import Sequence
 
@@ -19,11 +19,11 @@ from store.errors import listed
 
 _NAMED = 3
 _ON_LUNS = frozenset({LVM_IGNORES_MAP, VG_LUN_LOST, PROXMOX_LUN_DEGRADED, PROXMOX_LUN_LOST, PROXMOX_MISSING})
-"""Of these the LUNs are told that they are about."""
+"""The codes whose message lists the affected LUNs."""
 
 
 def in_words(code: Code, storage: str, told: GroupDetail) -> tuple[str, str]:
-    """What is so, and what to do about it."""
+    """Return the description of a problem and its hint, both filled in from the group's detail."""
     luns = _named(told, told.luns)
     facts = ""
     if code in _ON_LUNS:
@@ -33,16 +33,16 @@ def in_words(code: Code, storage: str, told: GroupDetail) -> tuple[str, str]:
     elif code == VG_ELSEWHERE:
         facts = f"{listed(told.elsewhere, _NAMED)}{f', on {luns}' if luns else ''}"
     entry = explain(code)
-    words = (entry.words if entry is not None else code) + (f" ({facts})" if facts else "")
-    known = {
+    description = (entry.words if entry is not None else code) + (f" ({facts})" if facts else "")
+    placeholders = {
         "ID": storage,
         "STORAGE": storage.removeprefix(PROXMOX_PREFIX),
         "VG": told.vg,
         **({"LUN": told.luns[0], "DEVICE": device_path(told.luns[0])} if told.luns else {}),
     }
-    return words, advice(code, **known)
+    return description, advice(code, **placeholders)
 
 
 def _named(told: GroupDetail, wwids: Sequence[str]) -> str:
-    """A few LUNs for people."""
+    """Return an abbreviated list of LUNs, using aliases where they exist."""
     return listed([told.aliases.get(wwid, wwid) for wwid in wwids], _NAMED)

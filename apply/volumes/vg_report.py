@@ -1,7 +1,7 @@
-"""Volume groups as LVM reports them: pure.
+"""The parser and data model for LVM's report on devices and volume groups. This module does no I/O.
 
-One command tells all: `lvm pvs --all` lists every device that LVM looks at, with the group of each that is a physical volume. What stands
-behind a device (a map, a path of one) is told by whoever asked (`Device.kind`, `Device.wwid`).
+One command provides everything: `lvm pvs --all` lists every device that LVM scans, with the group of each physical volume. The
+caller identifies each device as a map or a path (`LvmDevice.kind`, `LvmDevice.wwid`).
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -16,17 +16,18 @@ FIELDS = (
     "pv_name", "pv_major", "pv_minor", "pv_uuid", "pv_missing", "pv_duplicate", "pv_in_use",
     "vg_name", "vg_uuid", "vg_size", "vg_free", "vg_missing_pv_count", "lv_count",
 )  # fmt: skip
-"""The columns that are asked for (lvmreport(7)); all of them are known since LVM 2.02.158."""
+"""The requested columns (lvmreport(7)). All of them exist since LVM 2.02.158."""
 AUTOACTIVATION = "vg_autoactivation"
-"""One more, since LVM 2.03.12."""
+"""An additional column, which exists since LVM 2.03.12."""
 
 
 @dataclass(frozen=True)
 class Device:
-    """A device that LVM looks at. `number` is `major:minor`, "" for a physical volume that is missing; `group` is "" if it is in none.
+    """A device that LVM scans. `number` is `major:minor`, or empty for a missing physical volume. `group` is empty if it has none.
 
-    `kind` is `map`, `partition` (of a map), `path` or `other`, `wwid` the LUN behind it. `member`: it is a physical volume; `used`: its
-    header says that it belongs to a group, whose metadata may be elsewhere. Physical volumes of one `uuid` are one device twice, or copies.
+    `kind` is `map`, `partition` (of a map), `path` or `other`, and `wwid` identifies its LUN. `is_pv` means that it is a physical
+    volume. `used` means that its header assigns it to a group, whose metadata may be on other devices. Physical volumes with the
+    same `uuid` are either one device seen twice, or copies.
     """
 
     name: str
@@ -43,9 +44,9 @@ class Device:
 
 @dataclass(frozen=True)
 class VolumeGroup:
-    """A volume group. `uuid` has no dashes; sizes in bytes; `missing` physical volumes are not there; `volumes` are logical volumes.
+    """A volume group. `uuid` has no dashes. `missing` counts its missing physical volumes, and `volumes` its logical volumes.
 
-    `autoactivation`: LVM may activate its volumes by itself. An LVM that cannot leave that always does.
+    `autoactivation` means that LVM may activate its volumes automatically. It is always true if LVM cannot disable that.
     """
 
     name: str
@@ -59,60 +60,60 @@ class VolumeGroup:
 
 @dataclass(frozen=True)
 class Report:
-    """What LVM sees."""
+    """The devices and volume groups that LVM sees."""
 
     devices: tuple[Device, ...] = ()
     groups: tuple[VolumeGroup, ...] = ()
 
     def named(self, name: str) -> tuple[VolumeGroup, ...]:
-        """The groups of a name; more than one is a fault."""
+        """Return the groups with this name. More than one is a problem."""
         return tuple(group for group in self.groups if group.name == name)
 
     def members(self, group: VolumeGroup) -> tuple[Device, ...]:
-        """The physical volumes of a group that are there."""
+        """Return the physical volumes of a group that are present."""
         return tuple(d for d in self.devices if d.group_uuid == group.uuid and d.number)
 
     def copies(self, originals: Collection[str] = ()) -> dict[str, str]:
-        """The LUNs that carry a copy of what another one carries (a snapshot, a clone), with that one, by WWID.
+        """Return the WWID of the original for each LUN that is a copy, such as a snapshot or a clone.
 
-        The original is the one that is named in `originals`, or else the one that LVM would use.
+        The original is the LUN in `originals`, or else the one that LVM would use.
         """
-        equal: dict[str, list[Device]] = {}
+        by_uuid: dict[str, list[Device]] = {}
         for device in self.devices:
             if device.uuid and device.wwid:
-                equal.setdefault(device.uuid, []).append(device)
-        firsts = [(min(alike, key=lambda d: (d.wwid not in originals, d.duplicate)).wwid, alike) for alike in equal.values()]
-        return {device.wwid: first for first, alike in firsts for device in alike if device.wwid != first}
+                by_uuid.setdefault(device.uuid, []).append(device)
+        sets = [(min(devices, key=lambda d: (d.wwid not in originals, d.duplicate)).wwid, devices) for devices in by_uuid.values()]
+        return {device.wwid: original for original, devices in sets for device in devices if device.wwid != original}
 
     def by_wwid(self) -> dict[str, frozenset[str]]:
-        """The names of the groups on each LUN's map."""
-        found: dict[str, set[str]] = {}
+        """Return the names of the groups on each LUN's map."""
+        names: dict[str, set[str]] = {}
         for device in self.devices:
             if device.kind in ("map", "partition") and device.group:
-                found.setdefault(device.wwid, set()).add(device.group)
-        return {wwid: frozenset(groups) for wwid, groups in found.items()}
+                names.setdefault(device.wwid, set()).add(device.group)
+        return {wwid: frozenset(groups) for wwid, groups in names.items()}
 
 
-def parse_report(text: str, kind_of: Callable[[str], tuple[str, str]]) -> Report:
-    """The report of `lvm pvs --all --reportformat json --units b --nosuffix` with `FIELDS`; `kind_of` says what a device number is.
+def parse_report(text: str, classify: Callable[[str], tuple[str, str]]) -> Report:
+    """Parse the output of `lvm pvs --all --reportformat json --units b --nosuffix` with `PVS_FIELDS`.
 
-    UnavailableError `lvm-garbage` for anything else.
+    `classify` returns the kind and WWID for a device number. Raises UnavailableError `lvm-garbage` for malformed output.
     """
     try:
         document = msgspec.json.decode(text.encode())
         rows = [row for part in document["report"] for row in part["pv"]]
-        devices = tuple(_device(row, kind_of) for row in rows)
+        devices = tuple(_device(row, classify) for row in rows)
         groups = {row["vg_uuid"]: _group(row) for row in rows if row["vg_name"] and not row["pv_duplicate"]}
-    except (msgspec.MsgspecError, RecursionError, LookupError, TypeError, ValueError, AttributeError) as fault:
-        message = f"lvm's report cannot be read: {type(fault).__name__}"
+    except (msgspec.MsgspecError, RecursionError, LookupError, TypeError, ValueError, AttributeError) as error:
+        message = f"lvm's report cannot be read: {type(error).__name__}"
         raise UnavailableError(message, code=LVM_GARBAGE) from None
     return Report(devices, tuple(groups[uuid] for uuid in sorted(groups)))
 
 
-def _device(row: Mapping[str, str], kind_of: Callable[[str], tuple[str, str]]) -> Device:
-    there = not row["pv_missing"] and int(row["pv_major"]) >= 0
-    number = f"{int(row['pv_major'])}:{int(row['pv_minor'])}" if there else ""
-    kind, wwid = kind_of(number) if number else ("other", "")
+def _device(row: Mapping[str, str], classify: Callable[[str], tuple[str, str]]) -> Device:
+    present = not row["pv_missing"] and int(row["pv_major"]) >= 0
+    number = f"{int(row['pv_major'])}:{int(row['pv_minor'])}" if present else ""
+    kind, wwid = classify(number) if number else ("other", "")
     return Device(
         name=str(row["pv_name"]),
         number=number,
@@ -129,8 +130,8 @@ def _device(row: Mapping[str, str], kind_of: Callable[[str], tuple[str, str]]) -
 
 def _group(row: Mapping[str, str]) -> VolumeGroup:
     size, free, missing, volumes = (int(row[name]) for name in ("vg_size", "vg_free", "vg_missing_pv_count", "lv_count"))
-    by_itself = bool(row.get(AUTOACTIVATION, "enabled"))
-    return VolumeGroup(str(row["vg_name"]), _plain(row["vg_uuid"]), size, free, missing, volumes, by_itself)
+    autoactivation = bool(row.get(AUTOACTIVATION, "enabled"))
+    return VolumeGroup(str(row["vg_name"]), _plain(row["vg_uuid"]), size, free, missing, volumes, autoactivation)
 
 
 def _plain(uuid: str) -> str:
