@@ -1,1 +1,1 @@
-"""How nodes tell each other: the protocol engine (no I/O), the codec, the ZeroMQ transport and the keys."""
+"""Replication between nodes: the sans-I/O protocol engine, the wire format, the ZeroMQ transport, node keys and the join protocol."""

@@ -1,9 +1,12 @@
-"""Which edits all members have: the clock of each, and the floor below which nobody needs an edit any more.
+"""Causal stability: tracking each member's vector clock to find the edits that all members have.
 
-A member's clock is known from its own full digest, or from the tag in its signed beat, if this node has had the same clock itself. An
-edit is *stable* once the clocks of all members that take part cover it (Baquero & Shoker, 2014: causal stability). That is only concluded
-while this node's own clock dominates all of them: then whatever a member writes later, or has written and this node not seen, has seen
-what is stable. A member that left or was retired counts until everybody else knows that: until then somebody could still take its edits.
+A member's clock is learned from its full digest. It is also learned from the tag in its signed heartbeat, if this node has had the
+same clock itself.
+
+An edit is *stable* once the clocks of all active members cover it (Baquero & Shoker, 2014). The stable clock only advances while
+this node's clock dominates all of them. That guarantees that any edit which has not arrived here yet causally follows the stable
+edits. A member that left or was retired still counts until all others know of its removal, because until then some node could
+accept its edits.
 """
 
 import hashlib
@@ -19,28 +22,31 @@ from store.replica.clocks import Actor, Dot, Vector, covers, dominates
 
 
 def clock_hash(clock: Vector) -> bytes:
-    """What stands for a clock in a short digest (32 bytes)."""
+    """Return the 32-byte hash that represents a vector clock in a short digest."""
     return hashlib.sha256(msgspec.msgpack.encode(sorted(clock.items()))).digest()
 
 
 class Stability(NamedTuple):
-    """`floor`: what all members have. `blocked_by`: the members that keep it from being this node's whole clock, by name."""
+    """The stable clock, and the names of the members that are not known to have all of this node's edits."""
 
     floor: Vector
     blocked_by: tuple[str, ...]
 
 
 class Clocks:
-    """The newest known clock of each member. Invariant: a clock in here is never changed, so equal ones may be one object."""
+    """The latest known vector clock of each member.
+
+    Invariant: a stored clock is never mutated, so equal clocks may share one object.
+    """
 
     def __init__(self, clock: Vector) -> None:
         self.own: Vector = {}
         self._hash = b""
         self._unhashed: deque[Vector] = deque(maxlen=limit("past_clocks"))
-        """Own clocks since a hash was last needed."""
+        """This node's clocks since a hash was last needed. Hashing is lazy."""
         self._past: OrderedDict[bytes, Vector] = OrderedDict()
         self._known: dict[Actor, Vector] = {}
-        """By identity actor: who comes under a name that was used before begins anew."""
+        """Keyed by identity actor, so that a new member that reuses a name starts without a clock."""
         self.advance(clock)
 
     @property
@@ -51,11 +57,11 @@ class Clocks:
 
     @property
     def tag(self) -> bytes:
-        """What beats tell of this node's clock."""
+        """The prefix of the hash that identifies this node's clock in heartbeats."""
         return self.hash[:TAG_BYTES]
 
     def advance(self, clock: Vector) -> None:
-        """This node's own committed clock is now this one."""
+        """Record this node's new committed clock."""
         self.own = dict(clock)
         if not self._unhashed or self._unhashed[-1] != self.own:
             self._unhashed.append(self.own)
@@ -69,44 +75,47 @@ class Clocks:
                 self._past.popitem(last=False)
 
     def told(self, member: Actor, clock: Vector) -> Vector | None:
-        """The member itself showed its clock. Returns the one that it had before, if that went further: the member has lost edits."""
+        """Record the clock that a member reported. If the member has lost edits, return its previous clock."""
         before = self._known.get(member)
         self._known[member] = clock
         return before if before is not None and not dominates(clock, before) else None
 
     def same(self, member: Actor) -> None:
-        """The member showed that its clock is this node's."""
+        """Record that the member has the same clock as this node."""
         self._known[member] = self.own
 
     def tagged(self, member: Actor, tag: bytes) -> None:
-        """A beat of the member names its clock: known if this node has had the same."""
+        """Record the clock that a heartbeat's tag identifies, if this node has had the same clock."""
         self._catch_up()
         clock = self._past.get(tag)
         if clock is not None:
             self._known[member] = clock
 
     def of(self, member: Actor) -> Vector | None:
-        """The newest clock that the member is known to have."""
+        """Return the member's latest known clock."""
         return self._known.get(member)
 
     def keep(self, members: Iterable[Actor]) -> None:
-        """Forget all others."""
+        """Forget the clocks of all members except these."""
         wanted = set(members)
         for member in self._known.keys() - wanted:
             del self._known[member]
 
     def stability(self, active: Mapping[str, Actor], departed: Mapping[Actor, Dot], floor: Vector) -> Stability:
-        """What all have, given the other `active` members by name and the edits that ended the `departed`; never less than `floor`."""
-        known = {name: self._known.get(member) for name, member in active.items()}
-        blocked = tuple(sorted(name for name, clock in known.items() if clock is None or not dominates(clock, self.own)))
-        stable = self._minimum(known.values())
+        """Compute the stable clock, which is never less than the current one.
+
+        `active` maps the other members' names to their actors. `departed` maps each removed member to the edit that removed it.
+        """
+        member_clocks = {name: self._known.get(member) for name, member in active.items()}
+        blocked = tuple(sorted(name for name, clock in member_clocks.items() if clock is None or not dominates(clock, self.own)))
+        stable = self._minimum(member_clocks.values())
         for member, dot in departed.items():
             if stable is not None and not covers(stable, dot):
                 stable = self._minimum((stable, self._known.get(member)))
         return Stability(floor if stable is None or not dominates(stable, floor) else stable, blocked)
 
     def _minimum(self, clocks: Iterable[Vector | None]) -> Vector | None:
-        """The pointwise minimum of these and this node's own; None if one is not known or not covered here."""
+        """Return the pointwise minimum of these clocks and this node's, or None if any is unknown or not covered by this node's."""
         lowest: dict[Actor, int] = dict(self.own)
         for clock in {id(clock): clock for clock in clocks}.values():
             if clock is None or not dominates(self.own, clock):

@@ -1,17 +1,21 @@
-"""The protocol engine: events in, effects out; no I/O, no clock, no randomness of its own.
+"""The gossip protocol engine, a state machine that turns events into effects.
 
-Theory of operation. Every node holds the whole configuration (a `Replica`) and every node's health (an `Exchange`). What changes here
-is pushed at once; what a push missed is found by the pull: each second this node shows one peer a digest, and the peer answers with what
-is lacking. Nothing is advertised before it is durable: edits go through the intake to a `Commit` effect, and only `Committed` folds them,
-raises the clock and pushes them (but see `gossip.sync.pipelined_push`).
-In a small cluster pushed bodies are not forwarded, for everybody gets them from their author; in a large
-one the first receipt of a signed body is handed on before it is committed, which advertises nothing.
+The engine does no I/O and has no clock or random source of its own.
 
-The parts: `mesh` (connections, hellos, sessions), `vitals` (who is up), `antientropy` (digests and deltas), `pulse` (health), `authoring`
-(under which actor this node writes), `commits` (what goes to the disk), `upkeep` (what replaces the base that the configuration stands
-on). They share a `State`.
+Every node holds the whole configuration (a `Replica`) and the health of every node (`HealthStreams`). Local changes are pushed
+immediately. Anti-entropy repairs whatever a push missed: once a second, this node sends a digest to one peer, which replies with
+the missing data.
 
-Times are integer milliseconds of one clock that runs on during suspend.
+Nothing is advertised before it is durable. Edits pass through the holdback queue to a `Commit` effect. Only the `Committed` event
+applies them, advances the clock and pushes them (but see `gossip.sync.pipelined_push`). In a small cluster, pushed data is not
+forwarded, because every node receives it from its author. In a large cluster, signed data is forwarded on first receipt, before the
+commit. Forwarding does not advertise it.
+
+The components share one `EngineState`. The main ones are `Mesh` (connections and sessions), `Heartbeats` (failure detection),
+`AntiEntropy` (digests and deltas), `HealthPush`, `EditAuthor` (creating local edits), `CommitPipeline` and `LogMaintenance`
+(compaction, snapshots and repair).
+
+All times are integer milliseconds of one clock that keeps running during suspend.
 """
 
 from collections import Counter
@@ -72,19 +76,19 @@ if TYPE_CHECKING:
 
 TICK_MS = 500
 HURRIED_TICK_MS = 100
-"""While something waits for its moment: a push, a verdict on a lost peer."""
+"""Tick interval while a short deadline is pending, such as a delayed push or the verdict on a lost peer."""
 PURGE_MS = 30_000
-"""How often edits go that wait for something which nobody sends: one of them would keep this node from being caught up for ever."""
+"""Interval for dropping held-back edits whose dependencies never arrive. Such an edit would keep this node from ever being caught up."""
 SURE_PULLS = 60
-"""One in so many pulls asks for health without waiting for its turn, so that no peer can have all turns and send nothing."""
+"""Every n-th pull bypasses the pull barrier, so that a peer which always wins the barrier but sends nothing cannot starve this node."""
 BACKLOG_MS = 1_000
-"""How long after a pause what waited for this process may go on coming in."""
+"""How long after a process pause incoming messages are assumed to have been queued during the pause."""
 PAUSED_MS = 5_000
-"""After a pause of this process nobody vouches for it any more: another may have taken its place."""
+"""After a process pause of this length, all peers must vouch for this process again, because another may have taken its place."""
 
 
 class Engine:
-    """One node's side of the protocol."""
+    """One node's protocol state machine."""
 
     def __init__(
         self,
@@ -98,9 +102,10 @@ class Engine:
         snapshot_within_ms: int | None = None,
         collect_edits: int = limit("collect_edits"),
     ) -> None:
-        """`snapshot_within_ms`: a node whose health was not observed for so long stops its heart, so that nobody believes its last word.
+        """Create an engine. Call `start` before passing it events.
 
-        `collect_edits`: how many new edits are worth a collection.
+        If local health is not observed for `snapshot_within_ms`, heartbeats stop, so that peers do not trust the node's last
+        report. `compact_after_edits` is the number of new edits that makes a compaction worthwhile.
         """
         counters: Counter[str] = Counter()
         own = OwnStream(identity.name, identity.actor, identity.epoch, identity.sign, now_ms)
@@ -136,13 +141,13 @@ class Engine:
         self._ticked_ms = now_ms
         self._event_ms = now_ms
         self._waited_ms, self._waited_until = 0, now_ms
-        """How long what comes until then may have waited for this process, which did not run."""
+        """The length of the last process pause, and the time until which incoming messages are aged by that much."""
         self._snapshot_within_ms = snapshot_within_ms
         self._was_cloned = False
         self._was_behind = False
         self._was_accused = False
 
-    # -- what readers ask ---------------------------------------------------------------------------------------------
+    # -- queries ------------------------------------------------------------------------------------------------------
 
     @property
     def identity(self) -> Identity:
@@ -166,7 +171,7 @@ class Engine:
 
     @property
     def peers(self) -> dict[str, Peer]:
-        """The members (and guests) that a connection is kept to, by key."""
+        """The members and guests that this node maintains a connection to, by key."""
         return self.mesh.peers
 
     @property
@@ -177,12 +182,12 @@ class Engine:
     @property
     def name_taken(self) -> bool:
         """Whether another actor holds this node's name."""
-        found = self.replica.registry.by_name.get(self.identity.name)
-        return found is not None and found.actor != self.identity.actor
+        member = self.replica.registry.by_name.get(self.identity.name)
+        return member is not None and member.actor != self.identity.actor
 
     @property
     def replacement(self) -> Member | None:
-        """The registration with other keys that has replaced this node's own, as far as this node knows."""
+        """The registration with new keys that has replaced this node's own, as far as this node knows."""
         return self._farewell.replacement
 
     def replaced_knock_ms(self, name: str) -> int | None:
@@ -191,10 +196,11 @@ class Engine:
 
     @property
     def caught_up(self) -> bool:
-        """Whether this node knows of no edit that is not committed here, and has met a peer since its start that could have told it.
+        """Whether this node has met a peer since it started and has committed every edit that it knows of.
 
-        Only what a peer says of itself counts, and only while it is a member: one that claims more than it has keeps others from this.
-        A node that was restored must have met all: it may have known more than any single one of them.
+        Only a peer's claims about itself count, and only while it is a member. A member that claims more edits than it has keeps
+        others from catching up. A restored node must have met all peers, because it may once have had more edits than any one of
+        them.
         """
         pull = self._pull
         if not pull.met or pull.lacking or pull.silent or self._intake.lacks:
@@ -203,52 +209,52 @@ class Engine:
 
     @property
     def continuity(self) -> Continuity:
-        """Whether this process certainly goes on where this node's last one stopped."""
+        """Whether this process is proven to continue where the node's previous process stopped."""
         return self._authoring.continuity(caught_up=self.caught_up)
 
     @property
     def outcome_unknown(self) -> bool:
-        """Whether an edit of this node may be in force elsewhere that it could not commit, and has not fetched back."""
+        """Whether a local edit that failed to commit may be in effect on other nodes and has not been fetched back."""
         return self._commits.outcome_unknown and not self.caught_up
 
     @property
     def diverged(self) -> set[str]:
-        """The peers that have the same edits and another state."""
+        """The names of the peers that have the same edits but a different state."""
         return self._upkeep.diverged
 
     @property
     def in_doubt(self) -> bool:
-        """Whether this node's state may be the wrong one of two that the same edits led to."""
+        """Whether the state has diverged from a peer's, and this node's may be the wrong one."""
         return self._upkeep.in_doubt
 
     @property
     def frozen(self) -> frozenset[str]:
-        """The keys in which this node differs from a peer and which nothing here may decide: nothing is applied while there are any."""
+        """The keys whose divergence from a peer cannot be repaired. Nothing is applied to the host while there are any."""
         return self._upkeep.frozen
 
     @property
     def damaged(self) -> frozenset[Dot]:
-        """The kept edits that do not fit their signatures, until they are fetched again."""
+        """The stored edits that do not match their signatures and have not been fetched again yet."""
         return self._state.damaged
 
     @property
     def held_back(self) -> list[SignedEdit]:
-        """The edits that came and are not committed, causes first."""
+        """The edits that were received but are not committed yet, in causal order."""
         return [*self._intake.in_flight, *self._intake.edits]
 
     @property
     def other_sides(self) -> Mapping[str, Side]:
-        """The retired admins that go on, and have retired this node in turn."""
+        """The retired admins that are still running and have retired this node in turn (a split cluster)."""
         return self._farewell.sides
 
     @property
     def reached_anew(self) -> bool:
-        """Whether a peer has followed this node to the address that it was `Located` at."""
+        """Whether a peer has reached this node at the new address that a `Located` event announced."""
         return self._moves.reached
 
     @property
     def config_behind(self) -> bool:
-        """Whether the log holds edits of a kind that this version does not know: it cannot say what the configuration is."""
+        """Whether the log contains edit kinds that this version does not know, so that it cannot determine the configuration."""
         return self.replica.unknown_kinds > 0
 
     @property
@@ -258,55 +264,55 @@ class Engine:
 
     @property
     def catch_up_bytes(self) -> tuple[int, int]:
-        """How many bytes of that snapshot are here, of how many."""
+        """The received and total size of the snapshot being fetched, in bytes."""
         return self._upkeep.progress
 
     def stability(self) -> Stability:
-        """What all members have, and which of them are behind this node."""
+        """Return the stable clock and the members that lag behind this node."""
         return self._upkeep.stability()
 
     def clock_of(self, name: str) -> Vector | None:
-        """The newest clock that the member is known to have."""
+        """Return the member's latest known vector clock."""
         if name == self.identity.name:
             return self._state.clocks.own
         member = self.replica.registry.by_name.get(name)
         return None if member is None else self._state.clocks.of(member.actor)
 
     def refusal(self, *edits: LocalEdit) -> tuple[str, str] | None:
-        """Why not all of these edits would be made now, one behind the other: a stable code and one line. Nothing happens.
+        """Return the error code and message that would reject one of these consecutive edits, or None. Has no side effects.
 
-        It goes the way of `LocalEdit` up to the last step, so both give one answer.
+        This shares the code path of a `LocalEdit` event up to the last step, so both give the same result.
         """
         return self._commits.refusal(edits, self.continuity)
 
     def room(self, edit: LocalEdit) -> int:
-        """How many bytes of changes fit into an edit like this one, which has none; a few less than that."""
+        """Return a slightly low estimate of how many bytes of changes can be added to this empty edit."""
         return self._commits.room(edit, self.continuity)
 
     def connected(self, name: str) -> bool:
-        """Whether this node and the member talk with each other directly now, both ways."""
+        """Return whether there is a direct connection to the member in both directions."""
         peer = self.mesh.by_name.get(name)
         return peer is not None and peer.open
 
     def reporter(self, name: str, now_ms: int) -> Reporter:
-        """How far a node's health can be believed now."""
+        """Return the current freshness of a node's health."""
         return self._vitals.reporter(name, now_ms)
 
     def published_reporter(self, name: str) -> Reporter | None:
-        """The same as was last published (`Publish.standing`); None if it never was."""
+        """Return the freshness that was last published in `Publish.standing`, or None if there is none."""
         return self._vitals.published(name)
 
     def allowed(self, key: str) -> bool:
-        """Whether a peer with this public key may connect and be heard: asked for every handshake and every message."""
+        """Return whether the holder of this public key may connect and send. Called for every handshake and every message."""
         return self.mesh.allowed(key) or self._farewell.listens(key)
 
     def concerns(self, key: str) -> bool:
-        """Whether it is of interest that this key was refused: a `Knocked` event makes a retired member hear that it is one."""
+        """Return whether a refusal of this key should be reported as a `Knocked` event, which triggers a retirement notice."""
         return self._farewell.concerns(key)
 
     @property
     def tick_ms(self) -> int:
-        """How soon the next `Tick` is wanted."""
+        """The requested delay until the next `Tick`."""
         if (self._pulse.waits and self._pulse.speaks) or self._pull.hurried or self._vitals.hurried:
             return HURRIED_TICK_MS
         return SPREAD_MS if self._vitals.spreading else TICK_MS
@@ -314,14 +320,14 @@ class Engine:
     # -- events -------------------------------------------------------------------------------------------------------
 
     def start(self, now_ms: int) -> list[Effect]:
-        """The first effects: connect to whoever is known."""
+        """Return the initial effects, which connect to all known members."""
         self._follow_members(now_ms)
         return self._drain()
 
     def handle(self, event: Event, now_ms: int) -> list[Effect]:
-        """Take one event; returns what is to be done, in order."""
+        """Process one event and return the effects to perform, in order."""
         if now_ms - self._event_ms > PAUSE_MS:
-            # This process did not run. What comes now may have waited in its sockets as long; nobody can tell, so all of it counts as old.
+            # The process was paused. There is no way to know which messages were queued meanwhile, so all are treated as old.
             self._waited_ms, self._waited_until = now_ms - self._event_ms, now_ms + BACKLOG_MS
         self._event_ms = now_ms
         match event:
@@ -352,7 +358,7 @@ class Engine:
             case CommitFailed():
                 self._commits.failed(event)
                 self._upkeep.advance()
-            case Rebased() if self._upkeep.busy:  # a run that is repeated from an image in mid-life collects at other times
+            case Rebased() if self._upkeep.busy:  # a replay from an image of a running engine compacts at different times
                 self._rebased(now_ms)
             case RebaseFailed():
                 self._upkeep.failed()
@@ -378,7 +384,7 @@ class Engine:
     # -- edits --------------------------------------------------------------------------------------------------------
 
     def _next_transaction(self) -> None:
-        """The disk takes one at a time: edits first, and upkeep when none wait."""
+        """Start the next transaction. Only one runs at a time, and edits take precedence over log maintenance."""
         if not self._upkeep.busy and not self._commits.begin():
             self._upkeep.advance()
 
@@ -394,7 +400,7 @@ class Engine:
         self._state.publish(keys=keys)
 
     def _rebased(self, now_ms: int) -> None:
-        """The base is another one. Late edits that came of it are durable as well, and are news."""
+        """Switch to the new checkpoint, and push the late edits that became durable with it."""
         self._upkeep.rebased()
         self._commits.disk_works()
         keys, self._upkeep.replaced = self._upkeep.replaced, set()
@@ -412,7 +418,7 @@ class Engine:
     # -- connections --------------------------------------------------------------------------------------------------
 
     def _follow_members(self, now_ms: int) -> None:
-        """The members have changed, or are new to this process."""
+        """Update all components at startup and after a membership change."""
         self.mesh.follow()
         self._vitals.follow(now_ms)
         self._pull.follow()
@@ -420,12 +426,12 @@ class Engine:
         self._state.clocks.keep({*(m.actor for m in self.replica.registry.by_name.values()), *self.replica.endings})
         for name in sorted(self.diverged - self.mesh.by_name.keys()):
             self._upkeep.agree(name)
-        gone = self.exchange.prune(self.replica.registry)
-        if gone:
-            self._state.publish(health=gone)
+        removed = self.exchange.prune(self.replica.registry)
+        if removed:
+            self._state.publish(health=removed)
 
     def _forget(self, key: str) -> None:
-        """Drop what a peer has begun and not finished."""
+        """Discard the peer's unfinished exchanges."""
         self.exchange.forget_peer(key)
         self._pull.forget(key)
 
@@ -450,7 +456,7 @@ class Engine:
         self.liveness.link_down(peer.name, now_ms)
 
     def _refused(self, event: SendRefused) -> None:
-        """Remember that the socket took nothing: a digest, sent once it does again, makes the peer ask for all that it missed."""
+        """Record that a send was refused. One digest, sent when the socket has room again, makes the peer request all that it missed."""
         peer = self.peers.get(event.key)
         if peer is None:
             return
@@ -482,9 +488,9 @@ class Engine:
         except codec.UnknownClass:
             self.counters["messages_unknown"] += 1
             return
-        except codec.BadMessage as fault:
+        except codec.BadMessage as error:
             if peer is not None:
-                self.mesh.misbehaved(peer, "messages_oversized" if fault.oversized else "messages_bad", str(fault), now_ms)
+                self.mesh.misbehaved(peer, "messages_oversized" if error.oversized else "messages_bad", str(error), now_ms)
             return
         if peer is None:
             peer = self.mesh.host(event.key, now_ms)
@@ -511,31 +517,31 @@ class Engine:
         self._handlers[type(message)](peer, message, now_ms)
 
     def _hello_received(self, peer: Peer, hello: Hello, session: bytes, now_ms: int) -> None:
-        wrong = hello.cluster != self.replica.cluster_id or hello.name != peer.registered
-        if wrong or not hello.boot_nonce.startswith(session):
+        wrong_identity = hello.cluster != self.replica.cluster_id or hello.name != peer.registered
+        if wrong_identity or not hello.boot_nonce.startswith(session):
             self.mesh.misbehaved(peer, "hellos_refused", f"a hello as {hello.name!r} of cluster {hello.cluster!r}", now_ms)
             return
         if not self.mesh.listens(peer, session, True, now_ms):
             return
-        first = self.mesh.greeted(peer, hello, now_ms)
-        if first is None:
+        is_new_session = self.mesh.greeted(peer, hello, now_ms)
+        if is_new_session is None:
             return
         peer.heard_ms = now_ms
         self._commits.early.greeted(peer)
         self.mesh.heard_as(peer, hello.hears, now_ms)
         self._vitals.heard(peer.name, now_ms, direct=True)
-        if first:
+        if is_new_session:
             self._pull.ask_first(peer, now_ms)
 
     def _delta(self, peer: Peer, delta: Delta, now_ms: int) -> None:
-        shown = self._state.clocks.of(peer.actor)
-        if delta.edits and delta.push and shown is not None and self.replica.behind(shown):
-            # It was restored and may not know it yet. What it wrote has not seen what everybody else has, and comes again as late edits.
+        peer_clock = self._state.clocks.of(peer.actor)
+        if delta.edits and delta.push and peer_clock is not None and self.replica.behind(peer_clock):
+            # The peer was restored and may not know it yet. Its edits predate the stable clock, and it will resend them as late edits.
             self.counters["edits_from_behind"] += len(delta.edits)
         elif delta.edits:
-            slowed = peer.registered in self._allowances.slowed
+            was_throttled = peer.registered in self._allowances.slowed
             offered = self._intake.offer(delta.edits, partial(self._allowances.lets, self.replica, peer.registered, now_ms))
-            if not slowed and peer.registered in self._allowances.slowed:
+            if not was_throttled and peer.registered in self._allowances.slowed:
                 self._state.alarm(SLOWED, f"{peer.name} writes more than its share: its edits wait", advice(SLOWED, NODE=peer.registered))
             self._state.twinned |= any(signed.edit.owner == self.identity.actor for signed in offered.twins)
             if offered.bad and not self.damaged:
@@ -562,8 +568,10 @@ class Engine:
         self._pulse.take(peer, delta, self._waited_ms if now_ms < self._waited_until else 0, now_ms)
 
     def _early(self, peer: Peer, early: Early, now_ms: int) -> None:
-        free = self._settled and self.replica.knows(peer.actor) and not self._upkeep.busy and not self.damaged
-        if free and self._commits.early.take(peer, early, partial(self._allowances.lets, self.replica, peer.registered, now_ms), now_ms):
+        can_accept = self._settled and self.replica.knows(peer.actor) and not self._upkeep.busy and not self.damaged
+        if can_accept and self._commits.early.take(
+            peer, early, partial(self._allowances.lets, self.replica, peer.registered, now_ms), now_ms
+        ):
             self._state.effects.append(Commit(self._intake.in_flight))
         else:
             self.counters["edits_declined"] += 1
@@ -574,7 +582,7 @@ class Engine:
         self._pull.pong(peer, pong.nonce, now_ms)
 
     def _digest(self, peer: Peer, digest: Digest, now_ms: int) -> None:
-        """Take what a digest tells at once, and answer it unless this peer was answered only just now: then the newest one waits."""
+        """Process a digest immediately. The reply is rate-limited, and only the peer's latest digest is answered."""
         self._pull.note_digest(peer, digest)
         clock = digest.clock if digest.full else {}
         if digest.full or digest.clock_hash == self._state.clocks.hash:
@@ -587,7 +595,7 @@ class Engine:
         if self._pulse.follow_own(digest, now_ms):
             self._authoring.was_restored(f"{peer.name} has heard this node further on than it is")
         if digest.full and self._upkeep.check_floor(peer, now_ms) and self.member is not None:
-            # Whatever a member once showed to have keeps the floor from going beyond that.
+            # The stable clock never passes a clock that a member has reported, so this node must have lost edits.
             self._authoring.was_restored(f"{peer.name} keeps no edits from so far back")
         self._pull.take(peer, digest)
         self._answer(peer, now_ms)
@@ -595,7 +603,7 @@ class Engine:
     def _answer(self, peer: Peer, now_ms: int) -> None:
         digest = self._pull.unanswered[peer.key]
         if digest.behind:
-            self._upkeep.agree(peer.name)  # it knows that its own state is not to be gone by
+            self._upkeep.agree(peer.name)  # the peer knows that its own state is unreliable
         if self._pull.answer(peer, now_ms) and not digest.behind and not self.config_behind and not self.damaged and not peer.contested:
             self._upkeep.compare(peer, digest.state_hash, now_ms)
             self._take_refold(now_ms)
@@ -623,7 +631,7 @@ class Engine:
         self._was_accused = bool(accusers)
         self._pulse.tick(now_ms)
         observed = self._snapshot_within_ms is None or now_ms - self._pulse.observed_ms <= self._snapshot_within_ms
-        self._vitals.tick(now_ms, beats=observed and self._pulse.speaks)  # before the pull, which then shows the new beat
+        self._vitals.tick(now_ms, beats=observed and self._pulse.speaks)  # before the pull, so that its digest has the new heartbeat
         if now_ms >= self._pull_due:
             self._pull_due = now_ms + int(self._pull_ms * self._state.random.uniform(0.9, 1.1))
             chosen = self._rotation.next(peer.key for peer in self.mesh.open)

@@ -1,6 +1,9 @@
-"""What the engine is told (events) and what it asks for (effects). Plain data; the runner turns one into the other.
+"""The engine's inputs (events) and outputs (effects), as plain data.
 
-The commit is an effect with a completion event: until `Committed` comes back nothing is advertised, acknowledged or remembered as seen.
+The runner performs effects and reports their results as events. For example, a `Commit` effect completes with a `Committed` event.
+Until then, its edits are not advertised, acknowledged or recorded as seen.
+
+Recordings store the class and field names of events, so those names must not change.
 """
 
 from collections.abc import Mapping
@@ -19,12 +22,12 @@ from store.replica.edits import CHANGE, SignedEdit
 
 @dataclass(frozen=True, slots=True)
 class Tick:
-    """Time has passed. Expected when the engine's `tick_ms` have gone by."""
+    """A timer event, expected after the engine's `tick_ms` have elapsed."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalEdit:
-    """A user's write on this node, already validated against the fold as it is now. Answered by `Accepted` or `Rejected` with `request`."""
+    """A local write, already validated against the current state. Answered by `Accepted` or `Rejected` with the same `request`."""
 
     request: int
     changes: Mapping[str, Options | None]
@@ -33,16 +36,16 @@ class LocalEdit:
     kind: str = CHANGE
     covers: Mapping[str, tuple[Dot, ...]] = field(default_factory=dict)
     more: bool = False
-    """Another one follows at once: both go to the disk in one transaction."""
+    """Whether another edit follows immediately and must be committed in the same transaction."""
     person: str = ""
-    """The user who asked for it; empty if the agent writes by itself."""
+    """The user who requested the edit. Empty for the agent's own writes."""
     reserved: bool = False
-    """The guard file has room for its number already, so it may leave before its commit."""
+    """Whether the watermark file already covers the edit's counter, so that it may be sent before its commit."""
 
 
 @dataclass(frozen=True, slots=True)
 class LocalSnapshot:
-    """This node's whole health, as just observed."""
+    """A new observation of this node's complete health."""
 
     cells: tuple[Cell, ...]
 
@@ -56,7 +59,7 @@ class Committed:
 
 @dataclass(frozen=True, slots=True)
 class CommitFailed:
-    """The batch of a `Commit` is not durable, none of it, and why."""
+    """A `Commit` failed, and none of its batch is durable."""
 
     batch: tuple[SignedEdit, ...]
     why: str
@@ -64,7 +67,7 @@ class CommitFailed:
 
 @dataclass(frozen=True, slots=True)
 class SendRefused:
-    """The transport did not take a message for this peer now."""
+    """The transport could not accept a message for this peer."""
 
     key: str
     message: Message
@@ -72,12 +75,12 @@ class SendRefused:
 
 @dataclass(frozen=True, slots=True)
 class Rebased:
-    """What a `Rebase` asked for is durable."""
+    """The checkpoint of a `Rebase` is durable."""
 
 
 @dataclass(frozen=True, slots=True)
 class RebaseFailed:
-    """Nothing of what a `Rebase` asked for is durable, and why."""
+    """A `Rebase` failed and changed nothing on disk."""
 
     why: str
 
@@ -91,7 +94,7 @@ class EpochSet:
 
 @dataclass(frozen=True, slots=True)
 class Located:
-    """Where a member is reached, whatever its registration says: this node by its settings, another by an operator's word."""
+    """An address that overrides a member's registered one. It comes from the settings for this node, and from an admin for others."""
 
     name: str
     endpoint: str
@@ -116,7 +119,7 @@ Event = (
 
 
 class Send(msgspec.Struct, frozen=True):
-    """Hand the message to each of these peers; tell `SendRefused` for each that does not take it."""
+    """Send the message to each of these peers, and report `SendRefused` for each send that fails."""
 
     keys: tuple[str, ...]
     message: Message
@@ -124,14 +127,17 @@ class Send(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """Make the batch durable in one transaction, in order, with what it does to the fold."""
+    """Make the batch and its effect on the register map durable, in order and in one transaction."""
 
     batch: tuple[SignedEdit, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Rebase:
-    """Make this base durable in one transaction and take edits out of the log: `gone`, or, if `log` is given, all that are not in it."""
+    """Install a checkpoint and remove edits from the log, in one transaction.
+
+    If `log` is given, it replaces the whole log. Otherwise the edits in `gone` are removed.
+    """
 
     base: bytes
     gone: tuple[Dot, ...] = ()
@@ -140,15 +146,16 @@ class Rebase:
 
 @dataclass(frozen=True, slots=True)
 class SetEpoch:
-    """Make this the boot epoch, durably: nothing of it is sent before `EpochSet`."""
+    """Store a new boot epoch durably. The engine sends nothing in that epoch before `EpochSet`."""
 
     epoch: int
 
 
 class Publish(msgspec.Struct, frozen=True):
-    """What readers see has changed: configuration keys, nodes whose health content moved, nodes whose standing (liveness, age) moved.
+    """Notify readers of a change.
 
-    `settled`: this node, which lacked edits that others have, or knew nobody yet, knows of none that it lacks now.
+    `keys` lists changed configuration keys, `health` the nodes whose health content changed, and `standing` the nodes whose
+    freshness changed. `settled` is set when this node has just caught up with its peers.
     """
 
     keys: frozenset[str] = frozenset()
@@ -159,7 +166,7 @@ class Publish(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Connect:
-    """Keep a connection to this peer."""
+    """Maintain a connection to this peer."""
 
     key: str
     endpoint: str
@@ -167,21 +174,21 @@ class Connect:
 
 @dataclass(frozen=True, slots=True)
 class Disconnect:
-    """End the connection to this peer."""
+    """Close the connection to this peer."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True)
 class Remake:
-    """Make the connection to this peer anew: it stands, but nothing comes back."""
+    """Close and reopen the connection to this peer, which is established but unresponsive."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True)
 class Accepted:
-    """The local edit is durable and folded."""
+    """The local edit is durable and applied."""
 
     request: int
     dot: Dot
@@ -189,7 +196,7 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True)
 class Rejected:
-    """The local edit is not committed here, and nowhere else unless the code is `outcome-unknown`. `code` is stable, `message` one line."""
+    """The local edit was not committed here, nor on any other node unless the stable `code` is `outcome-unknown`."""
 
     request: int
     code: str
@@ -198,7 +205,7 @@ class Rejected:
 
 @dataclass(frozen=True, slots=True)
 class Alarm:
-    """Something that an operator should know. Without a `hint`, that of the code table applies."""
+    """A condition to report to the operator. If `hint` is empty, the hint from the code table applies."""
 
     code: Code
     message: str

@@ -1,4 +1,9 @@
-"""Health streams on their way in and out: which are held, what a peer lacks of them, and putting parts together."""
+"""Replication of health streams: storing them, computing the deltas that a peer needs, and reassembling multi-part deltas.
+
+Each node is the only writer of its own signed stream, whose content is versioned by (epoch, seq). A digest lists the version of
+each stream that its sender has. The reply contains a delta for each stream with newer content, or just the heartbeat if only that
+is newer. A delta that is too large for one message is split into parts, which the receiver reassembles before merging.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -14,19 +19,19 @@ from store.replica.auth.members import Registry
 from store.replica.edits import Verify
 
 NAMES_BYTES = 52
-"""How much longer an entry is on the wire than its mark says: there its fields have names."""
+"""Bytes that field names add to an entry on the wire, beyond the size in its `EntryDigest`."""
 ENVELOPE_BYTES = 640
-"""What a health delta holds beside its cells: name, head, hash, signature."""
+"""Bytes of a health delta other than its cells: name, head, hash and signature."""
 PART_BYTES = limit("delta_bytes") // 2 - ENVELOPE_BYTES
 PART_CELLS = 4096
 
 Position = tuple[int, int]
 """The epoch and seq of a stream's content."""
 Span = tuple[str, str]
-"""The first and the last name of a slice of all nodes; an empty last name: no end."""
+"""An inclusive range of node names. An empty last name means no upper bound."""
 EVERYBODY: Span = ("", "")
 NOBODY: Span = ("~", "~")
-"""No node has this name."""
+"""An empty range, because no node can have this name."""
 
 _COUNTED = {
     Merge.FORGED: "health_forged",
@@ -43,29 +48,29 @@ assert limit("stream_bytes") + limit("stream_cells") * NAMES_BYTES < (PART_BYTES
 
 @dataclass(slots=True)
 class _Assembly:
-    """The parts of one large delta that have come so far from one peer."""
+    """The parts of a multi-part delta received so far from one peer."""
 
     first: HealthDelta
     found: dict[int, tuple[CellEntry, ...]] = field(default_factory=dict)
     size: int = 0
 
     def takes(self, delta: HealthDelta) -> bool:
-        """Whether the delta is another part of the same whole (its beat, and with it its signature, and its age may be newer)."""
-        one, other = self.first, delta
-        return (one.node, one.head.actor, one.head.content, one.base, one.parts, one.map_hash, one.size) == (
+        """Return whether the delta is a part of this assembly. Its heartbeat, signature and age may be newer."""
+        first, other = self.first, delta
+        return (first.node, first.head.actor, first.head.content, first.base, first.parts, first.map_hash, first.size) == (
             other.node, other.head.actor, other.head.content, other.base, other.parts, other.map_hash, other.size
         )  # fmt: skip
 
 
 class Cursor(NamedTuple):
-    """Where the answer to a peer's digest was cut: the part of the node's delta that comes next."""
+    """The point at which the reply to a digest was truncated: the next part to send of a node's delta."""
 
     node: str
     part: int
 
 
 class Answer(NamedTuple):
-    """What a peer lacks: health deltas, already grouped into messages, newer beats, and where it was cut (None: it is complete)."""
+    """The reply to a digest: health deltas grouped into messages, newer heartbeats, and a cursor if the reply was truncated."""
 
     messages: list[tuple[HealthDelta, ...]]
     beats: dict[str, Beat]
@@ -73,11 +78,13 @@ class Answer(NamedTuple):
 
 
 class Exchange:
-    """All streams that this node holds, its own among them.
+    """The health streams of all nodes, including this one.
 
-    Invariants: every stream's node is a registered member and its actor is the one that the registry names; this node's own stream is only
-    ever written by `own`; no stream is larger than its limits; at most one delta per peer is being put together, and none of them grows
-    beyond the size that its node signed.
+    Invariants:
+    - Every stream belongs to a registered member and has the actor that the registry lists.
+    - Only `own` writes this node's stream.
+    - No stream exceeds its size limits.
+    - At most one delta per peer is being reassembled, and it never grows beyond the size that its node signed.
     """
 
     def __init__(self, own: OwnStream, streams: Mapping[str, HealthStream], verify: Verify, counters: Counter[str]) -> None:
@@ -87,29 +94,29 @@ class Exchange:
         self._counters = counters
         self._assemblies: dict[str, _Assembly] = {}
         self._refused: dict[str, Head] = {}
-        """The newest position of each node whose map is too large to be taken."""
+        """The latest head of each stream that was refused as too large."""
 
     def prune(self, registry: Registry) -> set[str]:
-        """Forget the streams of nodes that are no longer who the registry names; returns their names."""
+        """Remove the streams whose actor is no longer registered under that name, and return their names."""
         own = self.own.stream.node
-        gone = {
+        removed = {
             name
             for name, stream in self.streams.items()
             if name != own and ((m := registry.by_name.get(name)) is None or m.actor != stream.head.actor)
         }
-        for name in gone:
+        for name in removed:
             del self.streams[name]
         for name, head in list(self._refused.items()):
             if (m := registry.by_name.get(name)) is None or m.actor != head.actor:
                 del self._refused[name]
-        return gone
+        return removed
 
-    def forget_peer(self, carrier: str) -> None:
-        """Drop what a peer sent half of."""
-        self._assemblies.pop(carrier, None)
+    def forget_peer(self, sender: str) -> None:
+        """Discard a partly received delta from this peer."""
+        self._assemblies.pop(sender, None)
 
     def places(self, span: Span = EVERYBODY) -> dict[str, Place]:
-        """The health part of a digest: how far each stream with a name in the span is held."""
+        """Return the health section of a digest: the version of each stream in the range."""
         first, last = span
         return {
             name: Place(stream.head.actor[:4], stream.head.epoch, stream.head.seq, stream.head.beat, stream.map_hash[:4])
@@ -118,19 +125,19 @@ class Exchange:
         }
 
     def beat(self, node: str, now_ms: int) -> Beat:
-        """The newest beat of a node whose stream is held."""
+        """Return the latest heartbeat of a node, whose stream must be present."""
         stream = self.streams[node]
         head = stream.head
         return Beat(head.actor[:4], head.epoch, head.seq, head.beat, head.clock_tag, stream.age_ms(now_ms), stream.signature)
 
     @property
     def refused(self) -> dict[str, Position]:
-        """The newest position of each node whose map there is too large to be taken: nobody needs to send it again."""
+        """The latest position of each stream that was refused as too large. Peers need not send it again."""
         return {name: head.content for name, head in self._refused.items()}
 
     def lacking(self, digest: Digest, asker: str, now_ms: int) -> tuple[list[str], dict[str, Beat]]:
-        """What the sender of a digest lacks and did not refuse: nodes whose content it needs (stalest first), and newer beats."""
-        again = set(digest.whole)
+        """Return the nodes whose content the digest's sender needs (stalest first) and the newer heartbeats, except refused streams."""
+        wants_full = set(digest.whole)
         first, last = digest.span
         content, beats = [], {}
         for name, stream in self.streams.items():
@@ -140,28 +147,33 @@ class Exchange:
             position = (head.epoch, head.seq)
             if digest.refused.get(name) == position:
                 continue
-            theirs = digest.health.get(name)
-            if theirs is None or name in again or theirs.actor_tag != head.actor[:4] or (theirs.epoch, theirs.seq) < position:
+            peer_place = digest.health.get(name)
+            if (
+                peer_place is None
+                or name in wants_full
+                or peer_place.actor_tag != head.actor[:4]
+                or (peer_place.epoch, peer_place.seq) < position
+            ):
                 content.append(name)
-            elif (theirs.epoch, theirs.seq) == position and theirs.beat < head.beat:
+            elif (peer_place.epoch, peer_place.seq) == position and peer_place.beat < head.beat:
                 beats[name] = self.beat(name, now_ms)
         content.sort(key=lambda n: ((p.epoch, p.seq) if (p := digest.health.get(n)) else (0, 0), n))
         return content, beats
 
     def answer(self, digest: Digest, asker: str, cursor: Cursor | None, now_ms: int) -> Answer:
-        """What the sender of a digest lacks and did not refuse, in at most `answer_parts` messages.
+        """Build the reply to a digest, in at most `answer_parts` messages.
 
-        A delta that was cut last time goes on where it was cut, so that one of any size gets through; the peer puts the parts together.
+        A delta that was truncated last time resumes at `cursor`, so that a delta of any size eventually gets through.
         """
-        again = set(digest.whole)
+        wants_full = set(digest.whole)
         content, beats = self.lacking(digest, asker, now_ms)
         messages: list[tuple[HealthDelta, ...]] = []
         group: list[HealthDelta] = []
         used = 0
         for node in content:
-            theirs = digest.health.get(node)
-            same = theirs is not None and node not in again and theirs.actor_tag == self.streams[node].head.actor[:4]
-            parts = self.deltas(node, (theirs.epoch, theirs.seq) if theirs and same else None, now_ms)
+            peer_place = digest.health.get(node)
+            same_stream = peer_place is not None and node not in wants_full and peer_place.actor_tag == self.streams[node].head.actor[:4]
+            parts = self.deltas(node, (peer_place.epoch, peer_place.seq) if peer_place and same_stream else None, now_ms)
             start = cursor.part % len(parts) if cursor is not None and cursor.node == node else 0
             for position in (*range(start, len(parts)), *range(start)):
                 size = self._wire_bytes(parts[position])
@@ -177,46 +189,46 @@ class Exchange:
         return Answer(messages, beats, None)
 
     def wanted(self, places: Mapping[str, Place], registry: Registry) -> list[str]:
-        """The nodes of which a peer that holds these places has newer content than this node."""
-        found = []
-        for name, theirs in places.items():
+        """Return the nodes for which a peer with these stream versions has newer content than this node."""
+        names = []
+        for name, peer_place in places.items():
             member = registry.by_name.get(name)
-            if name == self.own.stream.node or member is None or member.actor[:4] != theirs.actor_tag:
+            if name == self.own.stream.node or member is None or member.actor[:4] != peer_place.actor_tag:
                 continue
-            held = self.streams.get(name)
-            position = (theirs.epoch, theirs.seq)
-            newer = held is None or held.head.actor != member.actor or held.head.content < position
+            stream = self.streams.get(name)
+            position = (peer_place.epoch, peer_place.seq)
+            newer = stream is None or stream.head.actor != member.actor or stream.head.content < position
             if newer and not self._was_refused(name, member.actor, position):
-                found.append(name)
-        return found
+                names.append(name)
+        return names
 
     def fresher(self, places: Mapping[str, Place]) -> bool:
-        """Whether a peer that holds these places has newer beats than this node, of content that is here."""
+        """Return whether a peer with these stream versions has newer heartbeats for content that this node has."""
         own = self.own.stream.node
         return any(
-            name != own and (held := self.streams.get(name)) is not None and held.head.actor[:4] == theirs.actor_tag
-            and held.head.content == (theirs.epoch, theirs.seq) and held.head.beat < theirs.beat
-            for name, theirs in places.items()
+            name != own and (stream := self.streams.get(name)) is not None and stream.head.actor[:4] == peer_place.actor_tag
+            and stream.head.content == (peer_place.epoch, peer_place.seq) and stream.head.beat < peer_place.beat
+            for name, peer_place in places.items()
         )  # fmt: skip
 
     def beyond_own(self, places: Mapping[str, Place]) -> int | None:
-        """The epoch in which a peer has heard this node's own stream further on than it is, or otherwise; None if it has not."""
+        """Return the epoch of a peer's copy of this node's stream if that copy is ahead or has different content, otherwise None."""
         head = self.own.stream.head
-        theirs = places.get(self.own.stream.node)
-        if theirs is None or theirs.actor_tag != head.actor[:4]:
+        peer_place = places.get(self.own.stream.node)
+        if peer_place is None or peer_place.actor_tag != head.actor[:4]:
             return None
-        position = (theirs.epoch, theirs.seq)
-        other = position == head.content and theirs.map_tag != self.own.stream.map_hash[:4]
-        ahead = other or position > head.content or (theirs.epoch, theirs.beat) > head.life
-        return theirs.epoch if ahead else None
+        position = (peer_place.epoch, peer_place.seq)
+        differs = position == head.content and peer_place.map_tag != self.own.stream.map_hash[:4]
+        ahead = differs or position > head.content or (peer_place.epoch, peer_place.beat) > head.life
+        return peer_place.epoch if ahead else None
 
     def deltas(self, node: str, since: Position | None, now_ms: int) -> list[HealthDelta]:
-        """The node's changes since that position (None: all), in as many parts as fit messages."""
+        """Return the node's changes since a position (all content if None), split into parts that each fit a message."""
         stream = self.streams[node]
         return split(stream.delta(since, now_ms), stream.entries)
 
-    def take(self, delta: HealthDelta, registry: Registry, now_ms: int, carrier: str = "") -> Merge:
-        """Merge what the peer `carrier` sent."""
+    def take(self, delta: HealthDelta, registry: Registry, now_ms: int, sender: str = "") -> Merge:
+        """Merge a delta received from the peer `sender`."""
         member = registry.by_name.get(delta.node)
         if member is None or member.actor != delta.head.actor or delta.node == self.own.stream.node:
             return Merge.OLD
@@ -224,7 +236,7 @@ class Exchange:
         def verify(body: bytes, signature: bytes) -> bool:
             return self._verify(member.signing_key, body, signature)
 
-        result = self._merge(delta, now_ms, carrier, verify)
+        result = self._merge(delta, now_ms, sender, verify)
         if result is Merge.TAKEN:
             self._refused.pop(delta.node, None)
         elif result is Merge.OVERSIZED:
@@ -234,7 +246,7 @@ class Exchange:
         return result
 
     def hear(self, node: str, beat: Beat, registry: Registry, now_ms: int) -> Merge:
-        """Take a beat that a peer carried here, if it is newer: BEAT, OLD, FORGED, or GAP if its content is newer than what is here."""
+        """Merge a relayed heartbeat. Return BEAT, OLD, FORGED, or GAP if it refers to content that has not arrived yet."""
         stream, member = self.streams.get(node), registry.by_name.get(node)
         if member is None or node == self.own.stream.node or member.actor[:4] != beat.actor_tag:
             return Merge.OLD
@@ -252,9 +264,9 @@ class Exchange:
         refused = self._refused.get(node)
         return refused is not None and refused.actor == actor and content <= refused.content
 
-    def _merge(self, delta: HealthDelta, now_ms: int, carrier: str, verify: Callable[[bytes, bytes], bool]) -> Merge:
-        held = self.streams.get(delta.node)
-        if held is not None and held.head.actor == delta.head.actor and delta.head.content < held.head.content:
+    def _merge(self, delta: HealthDelta, now_ms: int, sender: str, verify: Callable[[bytes, bytes], bool]) -> Merge:
+        current = self.streams.get(delta.node)
+        if current is not None and current.head.actor == delta.head.actor and delta.head.content < current.head.content:
             return Merge.OLD
         if self._was_refused(delta.node, delta.head.actor, delta.head.content):
             return Merge.OLD
@@ -263,42 +275,42 @@ class Exchange:
                 return Merge.FORGED
             if delta.size > limit("stream_bytes"):
                 return Merge.OVERSIZED
-            whole = self._assemble(delta, carrier)
+            whole = self._assemble(delta, sender)
             if not isinstance(whole, HealthDelta):
                 return whole
             delta = whole
-        if held is not None and held.head.epoch >= delta.head.epoch and held.head.actor == delta.head.actor:
-            return held.merge(delta, now_ms, verify)
+        if current is not None and current.head.epoch >= delta.head.epoch and current.head.actor == delta.head.actor:
+            return current.merge(delta, now_ms, verify)
         stream, result = new_stream(delta, now_ms, verify)
         if stream is not None:
             self.streams[delta.node] = stream
         return result
 
-    def _assemble(self, delta: HealthDelta, carrier: str) -> HealthDelta | Merge:
-        """The whole delta once its last part is here; else OLD, or MISMATCH for parts that cannot make up the whole."""
-        assembly = self._assemblies.get(carrier)
+    def _assemble(self, delta: HealthDelta, sender: str) -> HealthDelta | Merge:
+        """Add a part, and return the whole delta once it is complete. Return OLD until then, or MISMATCH if the parts are inconsistent."""
+        assembly = self._assemblies.get(sender)
         if assembly is None or not assembly.takes(delta):
-            assembly = self._assemblies[carrier] = _Assembly(delta)
+            assembly = self._assemblies[sender] = _Assembly(delta)
         if delta.part not in assembly.found:
             assembly.found[delta.part] = delta.cells
             assembly.size += len(msgspec.msgpack.encode(delta.cells)) - NAMES_BYTES * len(delta.cells) - ENVELOPE_BYTES
         if assembly.size > delta.size:
-            del self._assemblies[carrier]
+            del self._assemblies[sender]
             return Merge.MISMATCH
         if len(assembly.found) < delta.parts:
             return Merge.OLD
-        del self._assemblies[carrier]
+        del self._assemblies[sender]
         cells = tuple(entry for part in sorted(assembly.found) for entry in assembly.found[part])
         return msgspec.structs.replace(delta, cells=cells, part=0, parts=1)
 
     def _wire_bytes(self, delta: HealthDelta) -> int:
-        """No less than what the delta takes in a message."""
-        held = self.streams[delta.node].entries
-        return ENVELOPE_BYTES + sum(held[entry.cell.key].size + NAMES_BYTES for entry in delta.cells)
+        """Return an upper bound on the delta's encoded size."""
+        entries = self.streams[delta.node].entries
+        return ENVELOPE_BYTES + sum(entries[entry.cell.key].size + NAMES_BYTES for entry in delta.cells)
 
 
 def split(delta: HealthDelta, held: Mapping[tuple[str, str], Held]) -> list[HealthDelta]:
-    """One delta as parts of about `PART_BYTES` each; most are one part. `held` are the entries it was made of: they know their size."""
+    """Split a delta into parts of about `PART_BYTES`. The sizes come from `entries`, the stream that the delta was made from."""
     parts = list(_chunks(delta.cells, held))
     if len(parts) <= 1:
         return [delta]

@@ -1,4 +1,4 @@
-"""The one loop around the engine: transport events, ticks and commits in; sends, commits and news out."""
+"""The asyncio driver of the engine: feeds it transport events, ticks and commit results, and performs its effects."""
 
 import asyncio
 import itertools
@@ -51,46 +51,47 @@ from store.replica.edits import CHANGE, SignedEdit
 
 
 def boottime_ms() -> int:
-    """Milliseconds of a clock that runs on during suspend and never steps (clock_gettime(2), CLOCK_BOOTTIME)."""
+    """Return milliseconds of CLOCK_BOOTTIME, which never steps and keeps running during suspend (clock_gettime(2))."""
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000
 
 
 def until_mark(wanted_ms: int, wall: float) -> float:
-    """The seconds to wait for about so long, and no longer: a number of whole ticks ends on one of the wall clock's half seconds.
+    """Return a delay in seconds of about `wanted_ms` or less. A whole number of ticks is aligned to a half second of the wall clock.
 
-    What is done then shares one waking with the tick, and where clocks agree with peers' messages: waking with cold caches costs more than
-    the work. Where they do not, nothing else is lost. A timer may end a little early: the mark that it was set for is not waited for again.
+    Aligned timers share one wakeup with the tick, and with peers' messages if the clocks agree. Waking up with cold CPU caches
+    costs more than the work itself. Unsynchronized clocks only lose this saving. A timer that fires slightly early does not wait
+    for the same half second again.
     """
     early = 0.005
     return wanted_ms / 1000 + (0 if wanted_ms % TICK_MS else early - (wall + early) % (TICK_MS / 1000))
 
 
 EPOCH_AGAIN_SECONDS = 1.0
-"""How soon an epoch that could not be written is tried again: nothing of it may be sent before."""
+"""Retry interval for an epoch that could not be stored. Nothing may be sent in that epoch until it is."""
 
 
 class Log(Protocol):
-    """Where edits are made durable. PathmeshError from any method: nothing of that call was kept."""
+    """Durable storage for edits. A method that raises PathmeshError has stored nothing."""
 
     def commit_edits(self, batch: Iterable[SignedEdit]) -> Awaitable[int]:
-        """Durable when it returns, which says since when (CLOCK_MONOTONIC, ns)."""
+        """Store the batch durably, and return the time at which it became durable (CLOCK_MONOTONIC, ns)."""
 
     async def rebase(self, base: bytes, gone: Iterable[Dot], log: Iterable[bytes] | None = None) -> None:
-        """Durable when it returns: this base, without the edits `gone`, or with exactly the edits `log`."""
+        """Durably install the checkpoint, and either remove the edits in `gone` or replace all edits with `log`."""
 
     async def set_epoch(self, epoch: int) -> None:
-        """Durable when it returns."""
+        """Store the boot epoch durably."""
 
 
 class RemakingTransport(Transport, Protocol):
-    """A transport that can make a connection anew."""
+    """A transport that can re-establish a connection on request."""
 
     def remake(self, key: str) -> None:
         """Close the connection to the peer and open it again."""
 
 
 class Trace(msgspec.Struct, frozen=True, gc=False):
-    """When something became true on this node: CLOCK_MONOTONIC nanoseconds, comparable between processes of one host."""
+    """The time at which an edit or health update took effect here, in CLOCK_MONOTONIC nanoseconds (comparable within one host)."""
 
     cursor: int
     what: str
@@ -99,7 +100,7 @@ class Trace(msgspec.Struct, frozen=True, gc=False):
 
 
 class Runner:
-    """Runs one engine. `dispatch` may be called from the event loop's thread only."""
+    """The driver of one engine. Call `dispatch` only from the event loop's thread."""
 
     def __init__(
         self,
@@ -112,14 +113,14 @@ class Runner:
         recording: Recording | None = None,
         reserved: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`reserved` tells whether the guard file has room for this node's next edit."""
+        """`reserved` returns whether the watermark file already covers this node's next edit."""
         self._reserved = reserved
         self.refusal: Callable[[], PathmeshError | None] = lambda: None
         """Returns the error if the node is read-only for a reason that the engine does not know, such as the state of its key files."""
         self.engine = engine
         self.recording = recording
         self.rebasing = False
-        """Whether the engine waits for a new base to be durable: no image of it can be taken then."""
+        """Whether a checkpoint is being written. The recorder cannot capture an image of the engine meanwhile."""
         self._session = engine.identity.boot_nonce[:SESSION_BYTES]
         self.traces: deque[Trace] = deque(maxlen=limit("traces"))
         self._transport = transport
@@ -137,7 +138,7 @@ class Runner:
         self._broken: asyncio.Future[None] | None = None
 
     async def run(self) -> None:
-        """Tick until cancelled. Raises what broke an event or a commit, unless the disk did: the program is wrong then, and must stop."""
+        """Run until cancelled. Any exception from an event or a commit, other than a disk error, is a bug and is raised here."""
         self._broken = asyncio.get_running_loop().create_future()
         now_ms = boottime_ms()
         if self.recording is not None:
@@ -151,7 +152,7 @@ class Runner:
                 self._timer.cancel()
 
     def _arm(self) -> None:
-        """Tick when the engine wants it; sooner than planned if something came up meanwhile."""
+        """Schedule the next tick, or bring it forward if the engine now wants a shorter interval."""
         wanted = self.engine.tick_ms
         if self._timer is not None:
             if wanted >= self._armed_ms:
@@ -167,13 +168,13 @@ class Runner:
             self._arm()
 
     async def stop(self) -> None:
-        """Wait for the commit in flight, tell those whose edits it held, and end what else waits."""
+        """Wait for the commit in flight and report its result, then fail all remaining requests."""
         self._closed = True
         if self._commits:
             await asyncio.wait(self._commits)
-        for waiting in self._requests.values():
-            if not waiting.done():
-                waiting.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
+        for future in self._requests.values():
+            if not future.done():
+                future.set_exception(UnavailableError("the agent is stopping", code=STOPPING))
 
     @property
     def withdrawn(self) -> bool:
@@ -182,36 +183,36 @@ class Runner:
 
     def require_writable(self) -> None:
         """Raise the error that `refusal` returns, if there is one."""
-        if (fault := self.refusal()) is not None:
-            raise fault
+        if (error := self.refusal()) is not None:
+            raise error
 
     def withdraw(self) -> None:
-        """Take no part any more: end all connections, hear nobody and say nothing, for the rest of this process's life."""
+        """Close all connections, and neither send nor receive for the rest of this process's lifetime."""
         self._withdrawn = True
         for key in self.engine.peers:
             self._transport.remove_peer(key)
 
     def dispatch(self, event: Event) -> None:
-        """Give the engine an event and do what it asks."""
+        """Pass an event to the engine and perform the resulting effects."""
         if self._closed or (self._withdrawn and isinstance(event, TransportEvent)):
             return
         try:
             self._perform(self._tell(event))
-        except Exception as fault:
-            self._break(fault)
+        except Exception as error:
+            self._break(error)
             raise
         if self._timer is not None:
             self._arm()
 
     def _tell(self, event: Event) -> list[Effect]:
-        """Give the engine an event, noted before in case it breaks; returns what is to be done."""
+        """Pass an event to the engine and return its effects. The event is recorded first, in case the engine raises."""
         now_ms = boottime_ms()
         if self.recording is not None:
             self.recording.note(event, now_ms)
         return self.engine.handle(event, now_ms)
 
     def _break(self, fault: BaseException) -> None:
-        """End `run` with this: what the engine does next could be wrong."""
+        """Make `run` raise this error, because the engine's state can no longer be trusted."""
         if self._broken is not None and not self._broken.done():
             self._broken.set_exception(fault)
 
@@ -223,19 +224,19 @@ class Runner:
         kind: str = CHANGE,
         covers: Mapping[str, tuple[Dot, ...]] | None = None,
     ) -> Dot:
-        """Make one edit; returns its dot once it is durable and folded. PathmeshError with the engine's code if it is not."""
+        """Create an edit and return its dot once it is durable and applied. Raises PathmeshError with the engine's code on failure."""
         (dot,) = await self.submit_parts([LocalEdit(0, changes, time.time(), reason, kind, covers or {})])
         return dot
 
     async def submit_parts(self, edits: Sequence[LocalEdit], *, dry_run: bool = False) -> tuple[Dot, ...]:
-        """Make these edits, all on the state as it is now and in one transaction, or none; otherwise as `submit`.
+        """Like `submit`, but create several edits from the current state and commit them in one transaction, all or nothing.
 
-        A dry run goes the same way up to the last step: it raises what the write would, and makes nothing.
+        A dry run raises the same errors as a real write, but creates nothing.
         """
         if self._closed:
             raise UnavailableError("the agent is stopping", code=STOPPING)
         self.require_writable()
-        refused = self.engine.refusal(*edits) if dry_run or len(edits) > 1 else None  # a single one is refused when it is made
+        refused = self.engine.refusal(*edits) if dry_run or len(edits) > 1 else None  # a single edit is checked on creation
         if refused is not None:
             raise PathmeshError(refused[1], code=refused[0])
         if dry_run:
@@ -249,24 +250,24 @@ class Runner:
         return (await futures[0],) if len(futures) == 1 else tuple(await asyncio.gather(*futures))
 
     def observe(self, cells: Iterable[Cell]) -> None:
-        """Report this node's whole health."""
+        """Report this node's complete health."""
         self.dispatch(LocalSnapshot(tuple(cells)))
 
     def _perform(self, effects: list[Effect]) -> None:
         self.rebasing = self.rebasing or Rebase in map(type, effects)
         pending = deque(effects)
-        full: set[str] = set()
+        blocked: set[str] = set()
         while pending:
             effect = pending.popleft()
             match effect:
                 case Send() | Connect() | Remake() if self._withdrawn:
                     pass
                 case Send():
-                    pending.extend(self._send(effect, full))
+                    pending.extend(self._send(effect, blocked))
                 case Commit():
                     self._commit(effect.batch)
                 case Rebase():
-                    self._published(Publish())  # who has not read the last edits yet must do it before they leave the log
+                    self._published(Publish())  # lets readers process the latest edits before they leave the log
                     self._write(self._rebase(effect))
                 case SetEpoch():
                     self._write(self._set_epoch(effect.epoch))
@@ -292,21 +293,21 @@ class Runner:
                     self._alarmed(effect)
 
     def _send(self, effect: Send, full: set[str]) -> list[Effect]:
-        """Send to each peer; to none of `full`, which took nothing a moment ago: the rest of a long answer need not even be encoded."""
+        """Send to each peer that is not in `blocked`, and add those that refuse. If all are blocked, the message is not even encoded."""
         if not full.issuperset(effect.keys):
             try:
                 frames = codec.encode(effect.message, self._session)
-            except codec.BadMessage as fault:
-                # Never expected: the engine keeps within the limits. One message less is better than a node that stands still.
-                return [Alarm(MESSAGE_TOO_LARGE, f"not sent: {fault}")]
+            except codec.BadMessage as error:
+                # The engine stays within the limits, so this should not happen. Dropping a message is better than stopping the node.
+                return [Alarm(MESSAGE_TOO_LARGE, f"not sent: {error}")]
             full.update(key for key in effect.keys if key not in full and not self._transport.send(key, frames))
-        answers: list[Effect] = []
+        effects: list[Effect] = []
         for key in full.intersection(effect.keys):
-            answers.extend(self._tell(SendRefused(key, effect.message)))
-        return answers
+            effects.extend(self._tell(SendRefused(key, effect.message)))
+        return effects
 
     def _commit(self, batch: tuple[SignedEdit, ...]) -> None:
-        """Without a task where the log needs none: every edit waits for this on every node."""
+        """Start a commit. No task is created unless the log needs one, because this is on every edit's critical path on every node."""
         if not self._closed:
             commit = asyncio.ensure_future(self._log.commit_edits(batch))
             self._commits.add(commit)
@@ -329,8 +330,8 @@ class Runner:
     async def _rebase(self, effect: Rebase) -> None:
         try:
             await self._log.rebase(effect.base, effect.gone, effect.log)
-        except PathmeshError as fault:
-            done: Event = RebaseFailed(fault.message)
+        except PathmeshError as error:
+            done: Event = RebaseFailed(error.message)
         else:
             done = Rebased()
         effects = self._tell(done)
@@ -338,22 +339,22 @@ class Runner:
         self._perform(effects)
 
     async def _set_epoch(self, epoch: int) -> None:
-        """Until it is done: the engine says nothing of its own before."""
-        told = False
+        """Store the epoch, retrying until it succeeds. The engine sends no health or heartbeats of its own until then."""
+        alarm_raised = False
         while not self._closed:
             try:
                 await self._log.set_epoch(epoch)
-            except PathmeshError as fault:
-                if not told:
-                    self._alarmed(Alarm(STORAGE_FAILED, fault.message))
-                    told = True
+            except PathmeshError as error:
+                if not alarm_raised:
+                    self._alarmed(Alarm(STORAGE_FAILED, error.message))
+                    alarm_raised = True
                 await asyncio.sleep(EPOCH_AGAIN_SECONDS)
             else:
                 self._perform(self._tell(EpochSet(epoch)))
                 return
 
     def _write(self, writing: Coroutine[None, None, None]) -> None:
-        """Do it in the background, unless the runner is stopping."""
+        """Run the write in a background task, unless the runner is stopping."""
         if self._closed:
             writing.close()
             return
@@ -363,8 +364,8 @@ class Runner:
 
     def _write_ended(self, task: asyncio.Task[None]) -> None:
         self._commits.discard(task)
-        if not task.cancelled() and (fault := task.exception()) is not None:
-            self._break(fault)
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._break(error)
 
     def _seq(self, node: str) -> str:
         stream = self.engine.exchange.streams.get(node)

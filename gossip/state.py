@@ -1,4 +1,4 @@
-"""What the parts of the engine share: who this node is, what it holds, and the effects that it asks for."""
+"""The state that the engine's components share: this node's identity, the replicated data and the pending effects."""
 
 import itertools
 from collections import Counter
@@ -22,10 +22,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Who this node is. `bootstrap` are the members that a join named, trusted until the registry is here.
+    """The identity that an engine runs under.
 
-    `epoch` counts the starts of this node; `boot_nonce` (16 bytes) names this process's life. `restored`: something on this host knows
-    that the database is older than what the node once was.
+    `epoch` counts this node's starts, and `boot_nonce` (16 bytes) identifies this incarnation. `bootstrap` lists the members from
+    the join reply, which are trusted until the registry has arrived. `restored` is set if there is local evidence that the database
+    was rolled back.
     """
 
     name: str
@@ -39,13 +40,13 @@ class Identity:
 
     @property
     def session(self) -> bytes:
-        """What names this process's life in every message."""
+        """The session ID, which identifies this incarnation in every message."""
         return self.boot_nonce[:SESSION_BYTES]
 
 
 @dataclass(slots=True)
 class State:
-    """Shared by reference: a part never keeps the replica for itself, because it may be replaced as a whole."""
+    """Mutable state shared by reference. Components must not retain `replica`, because it can be replaced as a whole."""
 
     identity: Identity
     replica: Replica
@@ -55,34 +56,34 @@ class State:
     random: "Random"
     effects: list[Effect] = field(default_factory=list)
     nonces: Iterator[int] = field(default_factory=lambda: itertools.count(1))
-    """For pings."""
+    """The source of ping nonces."""
     damaged: frozenset[Dot] = frozenset()
-    """Kept edits that do not fit their signatures. While there are any, nothing is written, applied or passed on."""
+    """Stored edits that do not match their signatures. While there are any, nothing is written, applied or forwarded."""
     twinned: bool = False
-    """Another process has signed an edit with this node's key, under a number that this one has used."""
+    """Whether another process has signed an edit with this node's key, using a dot that this process has also used."""
 
     @property
     def member(self) -> Member | None:
         """This node's own registration; None while it is still joining."""
-        found = self.replica.registry.by_name.get(self.identity.name)
-        return found if found is not None and found.actor == self.identity.actor else None
+        member = self.replica.registry.by_name.get(self.identity.name)
+        return member if member is not None and member.actor == self.identity.actor else None
 
     def send(self, keys: Iterable[str], message: Message) -> None:
-        """Ask for a message to each of these peers."""
+        """Queue a `Send` effect for these peers."""
         targets = tuple(keys)
         if targets:
             self.effects.append(Send(targets, message))
 
     def alarm(self, code: Code, message: str, hint: str = "") -> None:
-        """Ask for an operator's attention."""
+        """Queue an `Alarm` effect."""
         self.effects.append(Alarm(code, message, hint))
 
     def publish(self, *, keys: Iterable[str] = (), health: Iterable[str] = (), standing: Iterable[str] = ()) -> None:
-        """Tell readers what moved."""
+        """Queue a `Publish` effect."""
         self.effects.append(Publish(frozenset(keys), frozenset(health), frozenset(standing)))
 
     def publish_settled(self) -> None:
-        """Tell readers that nothing lacks any more; with the news of the edit that lacked, if that was the last thing."""
+        """Notify readers that this node has caught up. If the last effect is a `Publish`, the flag is added to it."""
         last = self.effects[-1] if self.effects else None
         if isinstance(last, Publish):
             self.effects[-1] = Publish(last.keys, last.health, last.standing, settled=True)

@@ -1,1 +1,1 @@
-"""How a node is let in."""
+"""The join protocol: a new node presents a token to an existing member, its sponsor, to be admitted to the cluster."""

@@ -1,4 +1,4 @@
-"""The joiner's side of the join socket: ask the sponsor that made a token, and tell apart why it did not work."""
+"""The client side of the join protocol: sends the request to the token's sponsor and classifies failures."""
 
 import asyncio
 from enum import Enum
@@ -42,7 +42,7 @@ _HINTS: dict[str, str] = {
 
 
 class _Stage(Enum):
-    """How far an attempt came, in the words for what did not follow."""
+    """The progress of an attempt. Each value is the error text for a failure at that stage."""
 
     CONNECTING = "no connection"
     SHAKING = "connected, but its handshake was not answered"
@@ -50,7 +50,7 @@ class _Stage(Enum):
 
 
 class _NotAskedError(Exception):
-    """One endpoint could not be asked, so the next one may be."""
+    """The request could not be sent to this endpoint, so the next endpoint may be tried."""
 
     def __init__(self, code: str, why: str) -> None:
         super().__init__(why)
@@ -59,7 +59,11 @@ class _NotAskedError(Exception):
 
 
 class _Attempt:
-    """One request over one connection: `asked` becomes None when the request has left, `answer` the reply or None if there will be none."""
+    """One request over one connection.
+
+    `sent` resolves to None once the request is sent, or to the error that prevented it. `answer` resolves to the reply, or to None
+    if the connection is lost first.
+    """
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], target: Endpoint, join_key: str, payload: bytes) -> None:
         self._payload = payload
@@ -102,7 +106,7 @@ class _Attempt:
             self._fail(_NotAskedError(JOIN_UNREACHABLE, lost))
 
     def _ask(self) -> None:
-        # Asking for EVENTS makes libzmq notice the connection that its monitor has just told of.
+        # Reading EVENTS makes libzmq notice the connection that its monitor has just reported.
         if int(self._dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT:
             self._dealer.send(self._payload, zmq.NOBLOCK)
             self.stage = _Stage.ASKED
@@ -127,7 +131,7 @@ class _Attempt:
 
 
 def request_of(token: JoinToken, name: str, actor: bytes, keys: NodeKeys, endpoint: str) -> JoinRequest:
-    """What a node of this version asks its sponsor for: to be let in under this name, and to be reached at `endpoint`."""
+    """Build the request to join under this name, with `endpoint` as the address for peers to connect to."""
     return JoinRequest(
         version_min=VERSION_MIN,
         version_max=VERSION_MAX,
@@ -143,12 +147,13 @@ def request_of(token: JoinToken, name: str, actor: bytes, keys: NodeKeys, endpoi
 
 
 async def request_join(token: JoinToken, request: JoinRequest, timeout: float) -> JoinReply:  # noqa: ASYNC109 (a budget for several attempts)
-    """Ask the sponsor that made `token` to let this node in, trying its endpoints in turn within `timeout` seconds altogether.
+    """Ask the token's sponsor to admit this node, trying its endpoints in turn within a total of `timeout` seconds.
 
-    Returns only a reply that is `ok`. Raises UsageError for a refusal (a `TokenCode`, `name-taken`, `cluster-full`,
-    `version-mismatch`, …) and if the wrong node answers (`join-bad-key`); UnavailableError if no endpoint could be asked
-    (`join-unreachable`, naming them all), if no answer came (`join-timeout`) or the sponsor could not decide (`join-busy`,
-    `join-failed`). Once one endpoint was asked no other one is. Asking again with the same request is safe.
+    Returns only a successful reply. Once the request has been sent to one endpoint, no other is tried. Repeating the same request is safe.
+
+    Raises UsageError for a refusal (such as a `TokenCode`, `name-taken`, `cluster-full` or `version-mismatch`), or if the wrong
+    node answers (`join-bad-key`). Raises UnavailableError if no endpoint is reachable (`join-unreachable`), no reply arrives
+    (`join-timeout`), or the sponsor cannot decide (`join-busy`, `join-failed`).
     """
     payload = msgspec.msgpack.encode(request)
     deadline = asyncio.get_running_loop().time() + timeout
@@ -172,16 +177,16 @@ async def _ask(
     context: zmq.Context[zmq.Socket[bytes]], endpoint: str, join_key: str, payload: bytes, remaining: int, deadline: float
 ) -> bytes:
     now = asyncio.get_running_loop().time()
-    give_up = now + max(0.0, deadline - now) / remaining
+    attempt_deadline = now + max(0.0, deadline - now) / remaining
     try:
-        async with asyncio.timeout_at(give_up):
+        async with asyncio.timeout_at(attempt_deadline):
             target = await resolve(parse_endpoint(endpoint))
-    except OSError as error:  # TimeoutError is one
+    except OSError as error:  # includes TimeoutError
         raise _NotAskedError(JOIN_UNREACHABLE, f"its name cannot be resolved ({error.strerror or 'no answer'})") from None
     attempt = _Attempt(context, target, join_key, payload)
     answer: bytes | None = None
     try:
-        async with asyncio.timeout_at(give_up):
+        async with asyncio.timeout_at(attempt_deadline):
             failure = await attempt.asked
         if failure is not None:
             raise failure
@@ -201,7 +206,7 @@ async def _ask(
 
 
 def accepted(endpoint: str, answer: bytes) -> JoinReply:
-    """The reply of the sponsor at `endpoint` if it lets this node in; raises its refusal if not."""
+    """Decode the sponsor's reply and return it if this node was admitted. Otherwise raise the refusal as an error."""
     reply = decode_reply(answer)
     if reply.ok:
         return reply
@@ -213,22 +218,22 @@ def accepted(endpoint: str, answer: bytes) -> JoinReply:
 
 
 def _shown(text: str) -> str:
-    """A text that comes from elsewhere, fit for a terminal."""
+    """Replace unprintable characters, so that untrusted text is safe to show in a terminal."""
     return "".join(character if character.isprintable() else " " for character in text)
 
 
 def _none_asked(failures: dict[str, _NotAskedError]) -> PathmeshError:
-    told = "; ".join(f"{endpoint}: {failure.why}" for endpoint, failure in failures.items())
+    details = "; ".join(f"{endpoint}: {failure.why}" for endpoint, failure in failures.items())
     codes = {failure.code for failure in failures.values()}
     if BAD_KEY in codes:
         return UsageError(
-            f"what listens there did not make this token, or is in another cluster now ({told})",
+            f"what listens there did not make this token, or is in another cluster now ({details})",
             code=BAD_KEY,
             hint="does the address lead to that node's join port? if it does: " + _NEW_TOKEN,
         )
     if JoinCode.BUSY in codes:
-        return UnavailableError(f"no sponsor could be asked ({told})", code=JOIN_BUSY)
+        return UnavailableError(f"no sponsor could be asked ({details})", code=JOIN_BUSY)
     return UnavailableError(
-        f"no sponsor could be reached ({told})",
+        f"no sponsor could be reached ({details})",
         code=JOIN_UNREACHABLE,
     )

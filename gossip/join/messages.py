@@ -1,6 +1,6 @@
-"""What a joiner and its sponsor say to each other: one request, one reply, both msgpack maps.
+"""The join protocol's request and reply, both encoded as msgpack maps.
 
-Unknown fields are ignored, so that nodes of different versions can at least tell each other that they differ.
+Unknown fields are ignored, so that nodes of different versions can at least report the version mismatch.
 """
 
 from enum import StrEnum
@@ -35,7 +35,7 @@ class JoinCode(StrEnum):
     OK = "ok"
     NAME_TAKEN = "name-taken"
     RETIRED = "retired"
-    """The actor or a key is that of a member that was retired, or has left."""
+    """The actor or a key belongs to a member that was retired or has left."""
     CLUSTER_FULL = "cluster-full"
     VERSION_MISMATCH = "version-mismatch"
     MALFORMED = "join-malformed"
@@ -44,9 +44,10 @@ class JoinCode(StrEnum):
 
 
 class JoinRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What the joiner says of itself.
+    """A node's request to join the cluster.
 
-    `endpoint` is where peers will reach it; versions are the wire's majors that it speaks, `level` is the highest feature level.
+    `endpoint` is the address for peers to connect to. The versions are the major wire protocol versions that the node supports, and
+    `level` is its highest feature level.
     """
 
     version_min: Version
@@ -75,7 +76,7 @@ class JoinMember(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class JoinReply(msgspec.Struct, frozen=True, kw_only=True):
-    """The sponsor's answer. If `ok`, the joiner is a member now and `members` lists whom to connect to, `sponsor` (a name) among them."""
+    """The sponsor's reply. If `ok`, the node is now a member, and `members` lists the peers to connect to, including `sponsor`."""
 
     ok: bool
     code: Annotated[str, msgspec.Meta(max_length=64)]
@@ -92,7 +93,7 @@ _Message = TypeVar("_Message", JoinRequest, JoinReply)
 
 
 def decode_request(data: bytes) -> JoinRequest:
-    """Read a request. Raises UsageError (`join-malformed`), never anything else."""
+    """Decode and validate a request. Raises only UsageError (`join-malformed`)."""
     request = _decode(data, JoinRequest)
     if not is_curve_key(request.curve_key):
         raise UsageError("join request: curve_key is not a CURVE key", code=JoinCode.MALFORMED)
@@ -106,9 +107,9 @@ def decode_request(data: bytes) -> JoinRequest:
 
 
 def decode_reply(data: bytes) -> JoinReply:
-    """Read a reply. Raises UsageError (`join-malformed`), never anything else.
+    """Decode a reply. Raises only UsageError (`join-malformed`).
 
-    Members' keys and endpoints are checked by whoever connects to them: one that is odd must not keep the joiner out.
+    Members' keys and endpoints are validated later, when connecting, so that one bad entry cannot prevent the join.
     """
     return _decode(data, JoinReply)
 

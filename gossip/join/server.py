@@ -1,7 +1,8 @@
-"""The join socket of a sponsor, where a node that is not a member yet asks to be let in.
+"""The sponsor's join socket, on which a node that is not yet a member requests admission.
 
-The sponsor listens with a CURVE key of its own that the token carries, so the joiner knows whom it talks to and the secret travels
-encrypted. Any client key may connect; the token's secret is what admits. One message of one frame asks, one answers.
+The socket has its own CURVE key, which the token contains. The joining node can therefore authenticate the sponsor, and the token's
+secret is encrypted in transit. Any client key may connect, because only the secret grants admission. The request and the reply are
+one frame each.
 """
 
 import asyncio
@@ -20,23 +21,23 @@ from store.errors import PathmeshError, UsageError
 logger = logging.getLogger(__name__)
 
 REQUEST_MAX_BYTES = 4096
-"""A request is some 500 bytes; the greatest valid one fits."""
+"""A typical request has about 500 bytes, and the largest valid one fits in this limit."""
 CONNECTION_MAX_BYTES = 64 * 1024
-"""What one connection may carry in: handshake and a request need under 8 KiB."""
+"""Maximum bytes received on one connection. The handshake and a request need less than 8 KiB."""
 CONNECTION_SECONDS = 30.0
 CONNECTIONS_MAX = 64
 PENDING_MAX = 16
-"""Requests being answered at a time: each of them waits for a commit."""
+"""Maximum number of requests processed concurrently. Each of them waits for a commit."""
 ANSWER_SECONDS = 20.0
 RATE_PER_SECOND = 10.0
 RATE_BURST = 50.0
-"""Handshakes, and requests, taken at once and then each second; beyond, the stranger is refused and may come again."""
+"""Burst size of the rate limits on handshakes and on requests. A client that exceeds them is refused and may retry."""
 
 Handler = Callable[[JoinRequest], Awaitable[JoinReply]]
 
 
 class _Bucket:
-    """A token bucket: `burst` at once, then `rate` a second."""
+    """A token bucket that holds `burst` tokens and refills at `rate` per second."""
 
     def __init__(self, rate: float, burst: float, clock: Callable[[], float]) -> None:
         self._rate, self._burst, self._clock = rate, burst, clock
@@ -53,10 +54,11 @@ class _Bucket:
 
 
 class JoinServer:
-    """Listens for joiners and has `handler` answer each of them. To be made and used on the event loop's thread.
+    """Listens for join requests and passes each to `handler`. Create and use it on the event loop's thread.
 
-    A PathmeshError that the handler raises is answered with its code and message; anything else is logged and answered `join-failed`.
-    `endpoint` is the address it really has. Raises UnavailableError (`address-in-use`, …) or UsageError (`bad-endpoint`).
+    A PathmeshError from the handler is returned to the client with its code and message. Any other exception is logged and returned
+    as `join-failed`. `endpoint` holds the actual address. Raises UnavailableError (such as `address-in-use`) or UsageError
+    (`bad-endpoint`).
     """
 
     def __init__(self, listen: str, keys: NodeKeys, handler: Handler) -> None:
@@ -68,14 +70,14 @@ class JoinServer:
         self._closed = False
         self.answered = 0
         self.dropped = 0
-        """Requests of more than one frame, and answers whose asker was gone."""
+        """The number of requests with more than one frame, plus replies whose client had disconnected."""
         self._context = make_context()
         self._authenticator = Authenticator(self._context, ZAP_DOMAIN, lambda key, _address: key if self._handshakes.take() else None)
         self._router = self._context.socket(zmq.ROUTER)
         try:
             self._router.set(zmq.MAXMSGSIZE, REQUEST_MAX_BYTES)
             self._router.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))
-            # An answer whose asker is gone is reported instead of kept.
+            # Raise an error for a reply whose client has disconnected, instead of retaining it.
             self._router.set(zmq.ROUTER_MANDATORY, 1)
             self._router.sndhwm = 1
             self.endpoint = bind_curve_server(
@@ -102,11 +104,11 @@ class JoinServer:
 
     @property
     def connections(self) -> int:
-        """Connections open now, strangers' included."""
+        """The number of open connections, including unauthenticated ones."""
         return self._guard.connections
 
     async def close(self) -> None:
-        """Stop listening at once; requests under way are cancelled and get no answer."""
+        """Stop listening immediately. Requests in progress are cancelled and get no reply."""
         if self._closed:
             return
         self._closed = True
@@ -129,7 +131,7 @@ class JoinServer:
                 self._take(sender, frame.bytes)
                 continue
             self.dropped += 1
-            while frame.more:  # one at a time: a stranger's message may have any number
+            while frame.more:  # one at a time, because an untrusted message may have any number of frames
                 frame = self._router.recv(zmq.NOBLOCK, False, False)
 
     def _take(self, sender: bytes, data: bytes) -> None:
@@ -150,7 +152,7 @@ class JoinServer:
             async with asyncio.timeout(ANSWER_SECONDS):
                 reply = await self._handler(request)
         except PathmeshError as error:
-            # Other hints are for people on this node, and would mislead on the joiner.
+            # Other hints are meant for this node's admin, and would be misleading on the joining node.
             reply = _refusal(error.code, error.message, error.hint if isinstance(error.code, JoinCode) else "")
         except TimeoutError:
             reply = _refusal(JoinCode.FAILED, "the sponsor could not answer in time")
@@ -164,9 +166,9 @@ class JoinServer:
             self._router.send_multipart([sender, msgspec.msgpack.encode(reply)], zmq.NOBLOCK)
             self.answered += 1
         except zmq.ZMQError:
-            # The asker is gone, or does not read. It can ask again.
+            # The client has disconnected or is not reading. It can retry.
             self.dropped += 1
-        # Sending may have consumed the descriptor's signal for a request that came meanwhile.
+        # Sending may have consumed the descriptor's signal for a request that arrived meanwhile.
         self._loop.call_soon(self._on_readable)
 
 

@@ -1,8 +1,8 @@
-"""A join token's text, and what mail programs, chats and terminals make of it on its way. Pure.
+"""The text encoding of join tokens, which tolerates the changes that mail programs, chats and terminals make.
 
-The text is `pmj1.` and base64url of: payload length (2 bytes, big-endian), the first 4 bytes of the payload's SHA-256, the payload.
-So whatever stands around a token or was put into it can be taken away, and a token that was cut off or mistyped is still told from a whole
-one. No message shows any of it, for whoever has it can join.
+The text is `pmj1.` followed by the base64url encoding of the payload length (2 bytes, big-endian), the first 4 bytes of the
+payload's SHA-256, and the payload. The parser can therefore strip surrounding and inserted characters, and still detect a truncated
+or mistyped token. Error messages never include the token, because anyone who has it can join.
 """
 
 import base64
@@ -14,47 +14,47 @@ from enum import StrEnum
 from store.errors import UsageError
 
 TOKEN_MAX_CHARS = 4096
-"""Eight endpoints of the greatest length and the rest fit; a longer text is no token."""
+"""Maximum length of a token. Eight endpoints of maximum length and the other fields fit."""
 READ_CHARS = 4 * TOKEN_MAX_CHARS
-"""So much of a text is looked at."""
+"""Only this many characters of the input are examined."""
 
 _PREFIX = "pmj1."
 _START = re.compile(r"pmj[0-9]{1,6}\.")
 _ID = re.compile(r"[0-9a-f]{10}")
 _BASE64URL = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
 _PUT_BETWEEN = re.compile(r"""[\s>|=\\"'`*]+""")
-"""What stands where a line was broken: blanks, the marks of a quoted mail, an encoding's or a shell's sign that the line goes on."""
+"""Characters inserted at line breaks: whitespace, mail quote marks, and the line continuation marks of encodings and shells."""
 _HEADER_BYTES = 6
 
 NEW_TOKEN = "make a new one on a node of the cluster: pathmesh token create"
 
 
 class TokenCode(StrEnum):
-    """Why a token is not taken: the `code` of the UsageError."""
+    """The reason for rejecting a token, used as the `code` of a UsageError."""
 
     MALFORMED = "token-malformed"
     TRUNCATED = "token-truncated"
     CHECKSUM = "token-checksum"
     VERSION = "token-version"
     UNKNOWN = "token-unknown"
-    """Never given out by this node, long gone, or the secret is wrong."""
+    """This node never issued the token, has purged it, or the secret is wrong."""
     EXPIRED = "token-expired"
     USED = "token-used"
     REVOKED = "token-revoked"
 
 
 def wrap(payload: bytes) -> str:
-    """The text of a token with this payload."""
+    """Encode a payload as token text."""
     raw = len(payload).to_bytes(2, "big") + _checksum(payload) + payload
     return _PREFIX + base64.urlsafe_b64encode(raw).rstrip(b"=").decode()
 
 
 def unwrap(text: str) -> bytes:
-    """The payload of the token in a text. Raises UsageError with a `TokenCode`, never anything else."""
+    """Return the payload of the token in a text. Raises only UsageError with a `TokenCode`."""
     body = _body(text)
     if len(body) > 40 and body in (body.lower(), body.upper()):
         raise _damaged("its letters are all of one case")
-    # A lone last character carries no whole byte: the cut fell inside a group of four.
+    # A single trailing character encodes no whole byte, so the text was truncated inside a group of four.
     cut = len(body) % 4 == 1
     raw = base64.urlsafe_b64decode(body[: len(body) - cut] + "=" * (-(len(body) - cut) % 4))
     payload, size = raw[_HEADER_BYTES:], int.from_bytes(raw[:2], "big")
@@ -70,7 +70,7 @@ def unwrap(text: str) -> bytes:
 
 
 def is_cut_off(text: str) -> bool:
-    """Whether a token begins in this text, and its end is still missing."""
+    """Return whether the text contains the start of a token but not its end."""
     try:
         unwrap(text)
     except UsageError as error:
@@ -79,7 +79,7 @@ def is_cut_off(text: str) -> bool:
 
 
 def malformed(what: str) -> UsageError:
-    """The error for a text that is no token."""
+    """Return the error for a text that is not a token."""
     return UsageError(f"not a join token: {what}", code=TokenCode.MALFORMED, hint=NEW_TOKEN)
 
 
@@ -88,9 +88,9 @@ def _damaged(what: str) -> UsageError:
 
 
 def _body(text: str) -> str:
-    """What stands behind the prefix, without what was put around it and between."""
-    seen = "".join(c for c in text[:READ_CHARS] if unicodedata.category(c) != "Cf")  # soft hyphens, zero-width blanks, byte order marks
-    text = _PUT_BETWEEN.sub("", seen)
+    """Return the base64url text after the prefix, without surrounding or inserted characters."""
+    clean = "".join(c for c in text[:READ_CHARS] if unicodedata.category(c) != "Cf")  # soft hyphens, zero-width blanks, byte order marks
+    text = _PUT_BETWEEN.sub("", clean)
     start = _START.search(text)
     if start is None:
         raise _not_begun(text)
@@ -102,12 +102,12 @@ def _body(text: str) -> str:
         )
     body = text[start.end() :]
     while body and not body[-1].isalnum() and body[-1] not in _BASE64URL:
-        body = body[:-1]  # the full stop, comma or bracket behind it
+        body = body[:-1]  # trailing punctuation, such as a full stop, comma or bracket
     if len(body) > TOKEN_MAX_CHARS:
         raise malformed(f"it is longer than {TOKEN_MAX_CHARS} characters")
-    strange = body.strip(_BASE64URL)
-    if strange:
-        raise malformed(f"it has {strange[0]!r} in it, which no token has")
+    invalid = body.strip(_BASE64URL)
+    if invalid:
+        raise malformed(f"it has {invalid[0]!r} in it, which no token has")
     return body
 
 

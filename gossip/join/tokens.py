@@ -1,6 +1,6 @@
-"""One-time join tokens: what a new node is told by one, and the sponsor's book of those it gave out.
+"""Join tokens with a limited number of uses, and the sponsor's record of the tokens that it has issued.
 
-The sponsor keeps only a hash of the secret. `gossip.join.token_text` has the text that an administrator carries to the new node.
+The sponsor stores only a hash of each secret. `gossip.join.token_text` implements the text that an administrator copies to the new node.
 """
 
 import asyncio
@@ -27,10 +27,10 @@ RECORD_KIND = "token"
 ID_BYTES = 5
 ENDPOINTS_MAX = 8
 TOKENS_MAX = 256
-"""Tokens kept at a time: an administrator hands them out one by one."""
+"""Maximum number of stored tokens. An administrator issues them one at a time."""
 TTL_MAX_SECONDS = 30 * 24 * 3600
 KEPT_AFTER_EXPIRY_SECONDS = 24 * 3600
-"""For so long a late comer is told 'expired', and not merely 'unknown'."""
+"""How long an expired token is retained, so that it is reported as expired instead of unknown."""
 
 UnixSeconds = Annotated[int, msgspec.Meta(ge=0, le=2**48)]
 
@@ -44,7 +44,9 @@ _REFUSALS = {
 
 
 class JoinToken(msgspec.Struct, frozen=True, array_like=True):
-    """What a token says. `endpoints` are the sponsor's join sockets, `join_key` their CURVE key, `expires` Unix seconds."""
+    """The content of a token. `endpoints` are the sponsor's join sockets, `join_key` is their CURVE key, and `expires` is in Unix
+    seconds.
+    """
 
     endpoints: Annotated[
         tuple[Annotated[str, msgspec.Meta(max_length=ENDPOINT_MAX_CHARS)], ...],
@@ -69,21 +71,21 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
         *,
         random: Callable[[int], bytes] = secrets.token_bytes,
     ) -> "JoinToken":
-        """A new token with an id and a secret of its own. Raises UsageError for endpoints that nobody can connect to."""
+        """Create a token with a random ID and secret. Raises UsageError for endpoints that cannot be connected to."""
         if not 1 <= len(endpoints) <= ENDPOINTS_MAX:
             raise UsageError(f"{len(endpoints)} endpoints: a join token carries 1 to {ENDPOINTS_MAX}", code="bad-endpoint")
         token = cls(tuple(endpoints), join_key, random(ID_BYTES).hex(), random(SECRET_BYTES), expires, cluster)
         return cls.parse(token.text())
 
     def text(self) -> str:
-        """The text to hand over; whoever has it can join."""
+        """Return the token as text. Anyone who has this text can join."""
         return wrap(msgspec.msgpack.encode(self))
 
     @classmethod
     def parse(cls, text: str) -> "JoinToken":
-        """Read a token's text, with all that a paste brings along. Whether it has expired only its sponsor can say.
+        """Parse a token, ignoring characters added by copying and pasting. Only the sponsor checks for expiry.
 
-        Raises UsageError with a `TokenCode`, never anything else.
+        Raises only UsageError with a `TokenCode`.
         """
         payload = unwrap(text)
         try:
@@ -98,12 +100,12 @@ class JoinToken(msgspec.Struct, frozen=True, array_like=True):
 
 
 def secret_hash(secret: bytes) -> bytes:
-    """What the sponsor keeps of a secret: SHA-256. The secret is 256 random bits, so nothing slower is needed."""
+    """Return the SHA-256 of a secret, for the sponsor to store. The secret has 256 random bits, so no slow hash is needed."""
     return hashlib.sha256(secret).digest()
 
 
 class TokenState(StrEnum):
-    """Where a token of this node's book stands."""
+    """The state of a token that this node issued."""
 
     LIVE = "live"
     USED = "used"
@@ -119,7 +121,7 @@ _REFUSED_STATES = {
 
 
 class TokenRecord(msgspec.Struct, frozen=True):
-    """One token as its sponsor keeps it. `uses_left` counts down to 0; `actors` are the nodes that used it; `expires` is Unix seconds."""
+    """A token as its sponsor stores it. `actors` are the nodes that have used it, and `expires` is in Unix seconds."""
 
     id: str
     hash: bytes
@@ -130,7 +132,7 @@ class TokenRecord(msgspec.Struct, frozen=True):
     actors: tuple[bytes, ...] = ()
 
     def state(self, now: float) -> TokenState:
-        """Where it stands at `now`. Used comes before expired: it says more."""
+        """Return the state at `now`. Used takes precedence over expired, because it is more informative."""
         if self.revoked:
             return TokenState.REVOKED
         if self.uses_left <= 0:
@@ -139,7 +141,7 @@ class TokenRecord(msgspec.Struct, frozen=True):
 
 
 class TokenBook:
-    """The tokens that this node gave out, durable in `records`. Only this node accepts them, so every use is counted exactly."""
+    """The tokens that this node issued, stored durably in `records`. Only this node accepts them, so every use is counted exactly."""
 
     def __init__(self, records: Records, *, random: Callable[[int], bytes] = secrets.token_bytes) -> None:
         self._records = records
@@ -149,7 +151,7 @@ class TokenBook:
     async def create(
         self, endpoints: Sequence[str], join_key: str, cluster: str, *, role: Role, uses: int, ttl_seconds: int, now: float
     ) -> JoinToken:
-        """Make a token for `uses` nodes, valid for `ttl_seconds`. The text of what is returned is never shown again."""
+        """Create a token for `uses` nodes, valid for `ttl_seconds`. Its text cannot be recovered later."""
         if not 1 <= uses <= limit("members"):
             raise UsageError(
                 f"{uses} uses are {'too many' if uses > 0 else 'none'}: a join token is for 1 to {limit('members')}", code="bad-token-uses"
@@ -160,10 +162,10 @@ class TokenBook:
         token = JoinToken.create(endpoints, join_key, cluster, int(now) + ttl_seconds, random=self._random)
         record = TokenRecord(token.id, secret_hash(token.secret), role, uses, token.expires)
         async with self._lock:
-            kept = await self._load_and_purge(now)
-            if len(kept) >= TOKENS_MAX:
+            records = await self._load_and_purge(now)
+            if len(records) >= TOKENS_MAX:
                 raise UsageError(
-                    f"{len(kept)} join tokens are kept already, which is the most",
+                    f"{len(records)} join tokens are kept already, which is the most",
                     code="too-many-tokens",
                     hint="make one token with more uses, or wait until old ones are forgotten, a day after they expire",
                 )
@@ -171,12 +173,12 @@ class TokenBook:
         return token
 
     async def list(self, now: float) -> list[TokenRecord]:
-        """All tokens that are kept, those that expire first ahead."""
+        """Return all stored tokens, ordered by expiry."""
         async with self._lock:
             return sorted((await self._load_and_purge(now)).values(), key=lambda record: (record.expires, record.id))
 
     async def revoke(self, token_id: str, now: float) -> None:
-        """Never accept this token again. Raises UsageError (`token-unknown`)."""
+        """Revoke a token permanently. Raises UsageError (`token-unknown`)."""
         async with self._lock:
             record = (await self._load_and_purge(now)).get(token_id)
             if record is None:
@@ -188,15 +190,15 @@ class TokenBook:
             await self._write(msgspec.structs.replace(record, revoked=True))
 
     async def check(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
-        """What `redeem` would say, without using the token up. A node that used it before may come again."""
+        """Validate a token as `redeem` does, without consuming a use. A node that has already used it may do so again."""
         async with self._lock:
             return await self._valid(token_id, secret, actor, now)
 
     async def redeem(self, token_id: str, secret: bytes, actor: bytes, now: float) -> TokenRecord:
-        """Use the token for the node `actor`; the count is durable before this returns.
+        """Consume one use of the token for the node `actor`. The count is durable before this returns.
 
-        One actor counts once, however often its request is repeated: the answer to the first may have been lost. Raises UsageError
-        with a `TokenCode`. Whoever lacks the secret learns nothing but `token-unknown`.
+        Each actor counts only once, because a request may be repeated after a lost reply. Raises UsageError with a `TokenCode`. A
+        caller without the secret only ever gets `token-unknown`.
         """
         async with self._lock:
             record = await self._valid(token_id, secret, actor, now)
@@ -210,34 +212,34 @@ class TokenBook:
         if record is None or not hmac.compare_digest(record.hash, secret_hash(secret)):
             raise _refusal(TokenCode.UNKNOWN, token_id)
         state = record.state(now)
-        comes_again = state is TokenState.USED and actor in record.actors and now < record.expires
-        if state is not TokenState.LIVE and not comes_again:
+        is_retry = state is TokenState.USED and actor in record.actors and now < record.expires
+        if state is not TokenState.LIVE and not is_retry:
             raise _refusal(_REFUSED_STATES[state], token_id, record.expires, now)
         return record
 
     async def _load_and_purge(self, now: float) -> dict[str, TokenRecord]:
-        kept: dict[str, TokenRecord] = {}
-        gone: list[str] = []
+        records: dict[str, TokenRecord] = {}
+        purged: list[str] = []
         for token_id, data in (await self._records.load(RECORD_KIND)).items():
             try:
                 record = msgspec.msgpack.decode(data, type=TokenRecord)
             except msgspec.MsgspecError:
-                # Not readable means not redeemable, for ever.
-                gone.append(token_id)
+                # An unreadable record can never be redeemed.
+                purged.append(token_id)
                 continue
             if now >= record.expires + KEPT_AFTER_EXPIRY_SECONDS:
-                gone.append(token_id)
+                purged.append(token_id)
             else:
-                kept[token_id] = record
-        if gone:
-            await self._records.change(RECORD_KIND, {}, gone)
-        return kept
+                records[token_id] = record
+        if purged:
+            await self._records.change(RECORD_KIND, {}, purged)
+        return records
 
     async def _write(self, record: TokenRecord) -> None:
         await self._records.change(RECORD_KIND, {record.id: msgspec.msgpack.encode(record)})
 
 
 def _refusal(code: TokenCode, token_id: str, expires: float = 0, now: float = 0) -> UsageError:
-    """The error for a token that its sponsor refuses; both times are in Unix seconds."""
-    until, here = (datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for at in (expires, now))
-    return UsageError(_REFUSALS[code].format(id=token_id, until=until, now=here), code=code, hint=NEW_TOKEN)
+    """Return the error for a token that its sponsor refuses. Both times are in Unix seconds."""
+    until, now_text = (datetime.fromtimestamp(int(at), UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for at in (expires, now))
+    return UsageError(_REFUSALS[code].format(id=token_id, until=until, now=now_text), code=code, hint=NEW_TOKEN)

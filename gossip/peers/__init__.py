@@ -1,1 +1,1 @@
-"""Who is connected, and who is up."""
+"""Peer management: connections and sessions, the overlay topology, heartbeats, failure detection and retirement notices."""

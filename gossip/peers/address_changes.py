@@ -1,8 +1,9 @@
-"""Following members to new addresses.
+"""The protocol for following a member to a new address.
 
-A node that was given another address can still connect to its peers, and tells them. A peer follows only once the registered address does
-not answer with that key: while it does, a copy of the machine may be speaking. Then it says so, and only then the node writes the address
-into its registration: no address comes in there at which nobody has reached it.
+A node whose address changed can still connect to its peers, and sends them a signed `Moved` message. A peer switches to the new
+address only if the registered one no longer answers with that key, because otherwise the message may come from a copy of the
+machine. The peer then confirms the new address. Only after a confirmation does the node update its registration, so an unreachable
+address is never registered.
 """
 
 import msgspec
@@ -14,29 +15,29 @@ from gossip.wire.messages import Moved
 
 TELL_MS = 1_000
 SILENT_MS = 2_000
-"""How long the registered address has to answer."""
+"""How long the registered address must be unreachable before the new one is tried."""
 TRY_MS = 60_000
-"""How long another address is tried, before it is the registered one's turn again."""
+"""How long an unreachable new address is tried before falling back to the registered one."""
 
 
 class Moves:
-    """Both sides."""
+    """Both sides of the protocol: announcing this node's new address, and following peers to theirs."""
 
     def __init__(self, state: State, mesh: Mesh) -> None:
         self.reached = False
-        """Whether a peer reaches this node at its new address."""
+        """Whether a peer has reached this node at its new address."""
         self.handlers: Handlers = {Moved: self._moved}
         self._state = state
         self._mesh = mesh
         self._own = ""
         self._tell_due = 0
         self._claimed_ms: dict[str, int] = {}
-        """Since when each peer says that it has moved, and is not reached."""
+        """When each unreachable peer first announced a new address."""
         self._tried_ms: dict[str, int] = {}
-        """When each that is looked for elsewhere was last reached, or the looking began."""
+        """When each overriding address was last reachable, or was first tried."""
 
     def locate(self, name: str, endpoint: str, now_ms: int) -> None:
-        """This is where a member is."""
+        """Override a member's address, which may be this node's own."""
         if name == self._state.identity.name:
             self._own, self.reached = endpoint, False
             return
@@ -48,7 +49,7 @@ class Moves:
             self._mesh.follow()
 
     def tick(self, now_ms: int) -> None:
-        """Tell of the own move; give up addresses that do not answer, or are the registered ones by now."""
+        """Announce this node's new address, and drop overrides that are unreachable or have been registered."""
         state, peers = self._state, self._mesh.peers
         if self._claimed_ms:
             self._claimed_ms = {key: since for key, since in self._claimed_ms.items() if key in peers and not peers[key].up}
@@ -62,7 +63,7 @@ class Moves:
         if self._own and now_ms >= self._tell_due:
             self._tell_due = now_ms + TELL_MS
             moved = state.member is not None and state.member.endpoint != self._own
-            # Who is reached and never answers may have been away when the registration changed.
+            # A peer that is connected but sends no hello may have been down when the registration changed.
             keys = [p.key for p in peers.values() if p.up and (moved or (p.hello is None and now_ms - p.up_ms >= TELL_MS))]
             if keys:
                 state.send(keys, Moved(self._own, state.identity.sign(self._signed(state.identity.boot_nonce, self._own))))

@@ -1,4 +1,10 @@
-"""This node's connections: to whom, who may come in, what was agreed at hello, and which life of a peer is listened to."""
+"""The connection table: which peers to connect to, which keys to admit, and the hello handshake.
+
+Connections follow the member registry and the overlay (`gossip.peers.overlay`). A member outside the overlay view is connected
+temporarily, as a *guest*. Each side starts with a `Hello`, which establishes the protocol version, the features and the session.
+Only one session per peer is accepted. Peers report which session of this node they accept, which lets a node detect that it has
+been cloned.
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -14,42 +20,45 @@ from store.replica.auth.members import Member, MemberState
 from store.replica.feature_level import TRUST
 
 EARLY_PROBES = "early-probes"
-"""The feature of a node that probes before it suspects, and answers a probe in vain."""
+"""Feature flag: the node probes a member before suspecting it, and replies even to a probe that failed."""
 EARLY_EDITS = "early-edits"
-"""The feature of a node that knows the messages EARLY and DECLINED."""
+"""Feature flag: the node supports the messages EARLY and DECLINED."""
 HELLO_WITHIN_MS = 5_000
 REMIND_MS = 1_000
 MISHEARD_MS = LATELY_MS + 1_000
-"""A peer that goes on naming another session of this node's after so long listens to another process with the same keys: it names only what
-it heard lately, and a former life of this node has been silent for longer by then."""
+"""A peer that reports another session of this node for this long is talking to a clone.
+
+Peers only report recently active sessions, and a previous incarnation would have been silent for longer than that."""
 GUEST_SILENT_MS = 60_000
 FAREWELL_MS = 10_000
 OUT_MS = 5_000
-"""How long a node that knows itself to be retired goes on talking: what it has may not have reached those who do not know it yet."""
+"""How long a retired node stays connected, so that its edits can reach peers that do not know of the retirement yet."""
 BACK_MS = 600_000
-"""So often it looks whether anybody takes it again: the edit that retired it may have fallen."""
+"""Interval at which a retired node tries to reconnect, because the edit that retired it may have been revoked."""
 OUTSIDE_EVERY_MS = 10_000
-"""In a large cluster each node meets a member outside its view so often, by chance: no split of the views can last."""
+"""Interval for contacting a random member outside the view in a large cluster, so that a split of the overlay cannot persist."""
 
 
 class Mesh:
-    """The peers by key. Invariant: `peers` holds exactly those that a connection is kept to; `by_name` the same by shown name."""
+    """This node's peers. Invariant: `peers` (by key) and `by_name` contain exactly the peers that a connection is maintained to."""
 
     def __init__(self, state: State, forget: Callable[[str], None], now_ms: int) -> None:
-        """`forget(key)` drops what a peer has begun and not finished."""
+        """`forget(key)` discards a peer's unfinished exchanges."""
         self.peers: dict[str, Peer] = {}
         self.by_name: dict[str, Peer] = {}
         self.anchored = False
-        """Whether the registry here is as new as a present member's: from then on only who is in it counts."""
+        """Whether the registry is as recent as an active member's. From then on, the bootstrap members no longer count."""
         self.watched: frozenset[str] = frozenset()
-        """The names of all other members that take part, connected or not."""
+        """The names of all other active members, connected or not."""
         self.view = View(frozenset(), (), True)
         self.out = False
-        """Whether this node was retired, and has ended all connections: nobody would listen to it."""
+        """Whether this node has closed all connections because it was retired and no peer would accept it."""
         self.successors: dict[bytes, Member] = {}
-        """As whom members go on, by their own word in an edit that is not here yet. That says with which key they are met, no more."""
+        """New registrations that members announced in key rotation edits that are not committed here. Only used to choose the key
+        to connect with.
+        """
         self.elsewhere: dict[str, str] = {}
-        """The addresses that are used instead of the registered ones, by key."""
+        """Addresses that override the registered ones, by key."""
         self._retired_ms: int | None = None
         self._state = state
         self._forget = forget
@@ -57,26 +66,27 @@ class Mesh:
         self._seen: frozenset[str] = frozenset()
         self._outside_due = now_ms + OUTSIDE_EVERY_MS
 
-    # -- whom -----------------------------------------------------------------------------------------------------------
+    # -- choosing peers -------------------------------------------------------------------------------------------------
 
     def follow(self) -> None:
-        """Connect to exactly the members in the view, and keep guests that are members; one that leaves stays to hear that it is known.
+        """Connect to exactly the members in the view, plus any guests that are still members.
 
-        While joining, and with a database that was restored, the members that the join or the guard named count until the registry is here.
+        A member that has left stays connected briefly, to learn that its departure was received. While joining or after a restore,
+        the members from the join reply or the watermark file also count until the registry has arrived.
         """
         if self.out:
             return
         state = self._state
         own, registry, joined = state.identity.name, state.replica.registry, state.member is not None
-        named = () if self.anchored else state.identity.bootstrap if not joined or state.identity.restored else ()
-        known = {m.name: m for m in named if m.name not in registry.by_name}
+        bootstrap = () if self.anchored else state.identity.bootstrap if not joined or state.identity.restored else ()
+        members = {m.name: m for m in bootstrap if m.name not in registry.by_name}
         self.successors = {actor: new for actor, new in self.successors.items() if actor in registry.by_actor}
-        known.update({m.name: self.successors.get(m.actor, m) for m in registry.active})
-        known.pop(own, None)
-        self._see(frozenset((*known, own)))
-        wanted = {m.curve_key: m for name, m in known.items() if name in self.view.peers}
+        members.update({m.name: self.successors.get(m.actor, m) for m in registry.active})
+        members.pop(own, None)
+        self._see(frozenset((*members, own)))
+        wanted = {m.curve_key: m for name, m in members.items() if name in self.view.peers}
         for key, peer in self.peers.items():
-            member = known.get(peer.registered)
+            member = members.get(peer.registered)
             if peer.guest and member is not None and member.curve_key == key:
                 wanted.setdefault(key, member)
         for key, peer in self.peers.items():
@@ -98,7 +108,7 @@ class Mesh:
             peer.actor = member.actor
             peer.guest = not peer.contested and member.name not in self.view.peers
         self._index()
-        self.watched = frozenset(known)
+        self.watched = frozenset(members)
 
     def _see(self, names: frozenset[str]) -> None:
         if names != self._seen:
@@ -119,14 +129,14 @@ class Mesh:
         self.by_name = {peer.name: peer for peer in self.peers.values()}
 
     def allowed(self, key: str) -> bool:
-        """Whether a peer with this public key may connect and be heard: asked for every handshake and every message."""
+        """Return whether the holder of this public key may connect and send. Called for every handshake and every message."""
         if self.out or key in self.peers:
             return not self.out
         member = self._state.replica.registry.by_key.get(key)
         return member is not None and member.active and member.name in self.watched and member.actor not in self.successors
 
     def host(self, key: str, now_ms: int) -> Peer | None:
-        """Connect to a member outside the view for as long as it talks with this node; None if it is no member."""
+        """Connect to a member outside the view for as long as it is active. Return None if the key is not an allowed member's."""
         member = self._state.replica.registry.by_key.get(key)
         if member is None or not self.allowed(key):
             return None
@@ -141,37 +151,37 @@ class Mesh:
 
     @property
     def open(self) -> Iterator[Peer]:
-        """The peers that messages pass to and come from."""
+        """The peers that are connected in both directions."""
         return (peer for peer in self.peers.values() if peer.open)
 
     @property
     def leans_on_beats(self) -> bool:
-        """Whether a peer is of a version that suspects whom it does not hear, unless others bring it young beats."""
+        """Whether any peer runs a version without early probes, which relies on fresh relayed heartbeats to avoid false suspicions."""
         return any(peer.hello is not None and EARLY_PROBES not in peer.hello.features for peer in self.peers.values())
 
     @property
     def pull_suffices(self) -> bool:
-        """Whether beats travel with the pull alone."""
+        """Whether the cluster is small enough for anti-entropy alone to spread heartbeats."""
         others = len(self.watched)
         return others < PULL_SUFFICES_ALL or (others < PULL_SUFFICES and not self.leans_on_beats)
 
     @property
     def all_met(self) -> bool:
-        """Whether every member in the view has shown, in its present session, which edits it has."""
+        """Whether every member in the view has reported its edits in its current session."""
         return all((peer := self.by_name.get(name)) is not None and peer.floor is not None for name in self.view.peers)
 
     def open_keys(self) -> tuple[str, ...]:
         return tuple(peer.key for peer in self.open)
 
     def eager_keys(self, but: str = "") -> tuple[str, ...]:
-        """Whom news goes to at once: everybody in a small cluster, ⌈log2 N⌉ + 1 in a large one."""
+        """Return the keys of the peers to push to: all in a small cluster, ⌈log2 N⌉ + 1 in a large one."""
         names = [peer.name for peer in self.open if peer.key != but]
         return tuple(self.by_name[name].key for name in eager(self.view, names, len(self._seen), self._state.random))
 
     # -- hello and sessions -------------------------------------------------------------------------------------------
 
     def hello(self, peer: Peer, now_ms: int, *, ask: bool = False) -> Hello:
-        """What this node says of itself first. The peer's own hello is asked for if there is none, or if there is a newer one."""
+        """Build this node's hello. It requests the peer's hello if `ask` is set or none has been received."""
         identity = self._state.identity
         return Hello(
             cluster=self._state.replica.cluster_id,
@@ -186,7 +196,7 @@ class Mesh:
         )
 
     def listens(self, peer: Peer, session: bytes, hello: bool, now_ms: int) -> bool:
-        """Whether a message of this session of the peer is taken."""
+        """Track the session of an incoming message, and return whether to accept the message."""
         match peer.sessions.hear(session, hello, now_ms):
             case Heard.TAKEN:
                 return True
@@ -213,38 +223,38 @@ class Mesh:
                 return False
 
     def remind(self, peer: Peer, now_ms: int, *, ask: bool = False) -> None:
-        """Say hello again, at most once a second; `ask` for the peer's, which was lost."""
+        """Resend the hello, at most once a second. With `ask`, request the peer's hello, which was lost."""
         if peer.up and now_ms - peer.reminded_ms >= REMIND_MS:
             peer.reminded_ms = now_ms
             self._state.send((peer.key,), self.hello(peer, now_ms, ask=ask))
 
     def greeted(self, peer: Peer, hello: Hello, now_ms: int) -> bool | None:
-        """Judge a hello: True if the peer is to be asked now (a new session), False if not, None if it is not accepted."""
+        """Process a hello. Return None if it is rejected, otherwise whether to send a digest now because the session is new."""
         state = self._state
         if hello.version_max < codec.VERSION_MIN or hello.version_min > codec.VERSION_MAX:
             peer.hello = None
             state.counters["hellos_refused"] += 1
-            theirs, ours = f"{hello.version_min} to {hello.version_max}", f"{codec.VERSION_MIN} to {codec.VERSION_MAX}"
-            complaint = f"peer {peer.name} speaks protocol {theirs}, this node {ours}"
+            peer_range, own_range = f"{hello.version_min} to {hello.version_max}", f"{codec.VERSION_MIN} to {codec.VERSION_MAX}"
+            complaint = f"peer {peer.name} speaks protocol {peer_range}, this node {own_range}"
             if peer.complaint != complaint:
                 peer.complaint = complaint
                 state.alarm(VERSION_MISMATCH, complaint)
             return None
         peer.complaint = ""
-        first = peer.hello is None or peer.hello.boot_nonce != hello.boot_nonce
+        is_new_session = peer.hello is None or peer.hello.boot_nonce != hello.boot_nonce
         peer.hello = hello
         if peer.up and hello.ask:
             state.send((peer.key,), self.hello(peer, now_ms))
-        return peer.up and first
+        return peer.up and is_new_session
 
     def heard_as(self, peer: Peer, session: bytes, now_ms: int) -> None:
-        """The peer says to which session of this node's it listens."""
+        """Record which session of this node the peer accepts."""
         if session == self._state.identity.session:
             peer.misheard_ms, peer.cloned = None, False
         elif session:
             peer.vouched = False
             if not peer.up:
-                return  # it cannot have heard this process's hello yet
+                return  # the peer cannot have received this process's hello yet
             if peer.misheard_ms is None:
                 peer.misheard_ms = now_ms
             peer.cloned = now_ms - peer.misheard_ms >= MISHEARD_MS
@@ -252,28 +262,30 @@ class Mesh:
 
     @property
     def accusers(self) -> list[str]:
-        """The peers that say that they listen to another process with this node's identity instead of to this one."""
+        """The peers that report accepting another process with this node's identity instead of this one."""
         return [peer.name for peer in self.peers.values() if peer.cloned]
 
     @property
     def cloned(self) -> bool:
-        """Whether nobody would take this process's edits: that is proven, or all others say so. One member's word stops nothing."""
+        """Whether this process is a clone whose edits no peer would accept. This needs proof, or reports from all peers and at
+        least two.
+        """
         return self._state.twinned or (len(accusers := self.accusers) > 1 and self.view.peers <= set(accusers))
 
-    # -- connections come and go --------------------------------------------------------------------------------------
+    # -- connection state -----------------------------------------------------------------------------------------------
 
     def up(self, peer: Peer, now_ms: int) -> None:
-        """Our connection to the peer stands."""
+        """Mark the outgoing connection as established, and send a hello."""
         peer.up, peer.up_ms = True, now_ms
         peer.owes_hello = False
         self._state.send((peer.key,), self.hello(peer, now_ms))
 
     def down(self, peer: Peer) -> None:
-        """Our connection to the peer was lost. It must vouch for this node anew: much can happen unseen."""
+        """Mark the outgoing connection as lost. The peer must vouch again, because anything can happen while it is disconnected."""
         peer.up, peer.vouched, peer.misheard_ms, peer.cloned = False, False, None, False
 
     def misbehaved(self, peer: Peer, counter: str, what: str, now_ms: int) -> None:
-        """Count a bad message against its sender; after too many it is not heard for a while."""
+        """Count a bad message against its sender. After too many, the peer is ignored for a while."""
         state = self._state
         state.counters[counter] += 1
         peer.bad += 1
@@ -287,13 +299,13 @@ class Mesh:
             state.effects.append(Remake(peer.key))
 
     def _had_farewell(self, peer: Peer, now_ms: int) -> bool:
-        """Whether a peer that has left the cluster did so a while ago."""
+        """Return whether the grace period of a peer that left the cluster is over. The first call starts that period."""
         if peer.left_ms is None:
             peer.left_ms = now_ms
         return now_ms - peer.left_ms >= FAREWELL_MS
 
     def _go_out(self, now_ms: int) -> None:
-        """This node was retired: soon it ends its connections."""
+        """Close all connections once the grace period after this node's retirement is over."""
         if self._retired_ms is None:
             self._retired_ms = now_ms
         if now_ms - self._retired_ms >= OUT_MS:
@@ -303,7 +315,7 @@ class Mesh:
             self._index()
 
     def tick(self, now_ms: int) -> None:
-        """Make connections anew over which no hello came; let silent guests go; meet somebody from outside the view."""
+        """Reopen connections that delivered no hello, drop idle guests, and contact a member outside the view."""
         me = self._state.member
         if not self.out and me is not None and me.state is MemberState.RETIRED:
             self._go_out(now_ms)
@@ -314,8 +326,8 @@ class Mesh:
             self.follow()
         members, left = self._state.replica.registry.by_key, MemberState.LEFT
         for key, peer in list(self.peers.items()):
-            gone = key in members and members[key].state is left and self._had_farewell(peer, now_ms)
-            if gone or (peer.guest and now_ms - max(peer.heard_ms, peer.up_ms) >= GUEST_SILENT_MS):
+            departed = key in members and members[key].state is left and self._had_farewell(peer, now_ms)
+            if departed or (peer.guest and now_ms - max(peer.heard_ms, peer.up_ms) >= GUEST_SILENT_MS):
                 self._remove(peer.key)
                 self._index()
             elif peer.up and peer.hello is None and now_ms - peer.up_ms >= HELLO_WITHIN_MS:

@@ -1,4 +1,4 @@
-"""What this node knows of each peer connection, what it is still owed, and which peer to ask next."""
+"""Per-peer connection state, session tracking with clone detection, and the order in which peers are pulled from."""
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable
@@ -12,14 +12,14 @@ from store.limits import limit
 from store.replica.clocks import Vector
 
 LEFTOVER_MS = 2_000
-"""How long messages of a replaced session may still be on their way."""
+"""How long messages of a replaced session may still be in transit."""
 LATELY_MS = 5_000
 SILENT_MS = 15_000
-"""After so long without the older of two sessions the newer one is listened to."""
+"""After the older of two concurrent sessions has been silent for this long, the newer one is accepted."""
 
 
 class Heard(Enum):
-    """What to do with a message."""
+    """The outcome of checking a message's session."""
 
     TAKEN = "it is of the session that is listened to"
     NEW = "so it is from now on: forget what was agreed with the one before"
@@ -30,11 +30,11 @@ class Heard(Enum):
 
 @dataclass(slots=True)
 class PeerSessions:
-    """Which life of a peer's process is listened to, and when one identity runs twice.
+    """Tracks which incarnation of a peer is accepted, and detects two processes with one identity.
 
-    Every message names the session that it was sent in (the beginning of the sender's boot nonce). A hello of a new session replaces the
-    old one at once: that is a restart. If the old one is heard again a while later, both run: the node was cloned. Then the older one
-    stays, and the newer is not listened to until the older has been silent for long, or is retired.
+    Every message carries its sender's session ID, a prefix of the boot nonce. A hello from a new session is treated as a restart
+    and replaces the old session immediately. If the old session sends again some time later, both are running and the node was
+    cloned. The older session then wins. The newer one is refused until the older has been silent for a long time or is retired.
 
     Invariant: `current` is in neither `_former` nor `_refused`.
     """
@@ -46,7 +46,7 @@ class PeerSessions:
     _refused: OrderedDict[bytes, None] = field(default_factory=OrderedDict)
 
     def hear(self, session: bytes, hello: bool, now_ms: int) -> Heard:
-        """Judge a message of this session; `hello` says whether it is one."""
+        """Classify a message from this session and update the state. `hello` is true if the message is a hello."""
         if session == self.current:
             self._heard_ms = now_ms
             return Heard.TAKEN
@@ -68,11 +68,11 @@ class PeerSessions:
         return Heard.NEW
 
     def alive(self, now_ms: int) -> bytes:
-        """The session that is listened to, if it was heard lately; else nothing: what is not heard proves nothing."""
+        """Return the accepted session if it was active recently. Otherwise return empty bytes, as a silent session proves nothing."""
         return self.current if now_ms - self._heard_ms < LATELY_MS else b""
 
     def refuses(self, session: bytes) -> bool:
-        """Whether this session is the newer one of two that run."""
+        """Return whether this session was refused as the newer of two concurrent ones."""
         return session in self._refused
 
 
@@ -82,10 +82,10 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Peer:
-    """One connection, both ways: ours to it (`up`), and what came from it (`hello`).
+    """The state of both directions of a connection: outgoing (`up`) and incoming (`hello`).
 
-    A `contested` peer was let in under a name that another one keeps. It is told what happens, so that it learns of it, and its edits are
-    taken; it is no member, and its `name` here is one that no member has.
+    A `contested` peer was admitted under a name that another node holds. It receives edits, so that it learns of the conflict, and
+    its own edits are accepted. It is not a member, and its `name` is a label that no member can have.
     """
 
     key: str
@@ -96,69 +96,71 @@ class Peer:
     actor: bytes
     contested: bool = False
     guest: bool = False
-    """Not in this node's view: connected only for as long as it talks with this node."""
+    """Whether the peer is outside this node's view, and is connected only while it is active."""
     left_ms: int | None = None
-    """When this node heard that the peer has left the cluster: it stays a moment, to hear that this is known."""
+    """When this node learned that the peer left the cluster. It stays connected briefly, to learn that its departure was received."""
     heard_ms: int = -(10**9)
     up: bool = False
     up_ms: int = 0
     hello: Hello | None = None
     sessions: PeerSessions = field(default_factory=PeerSessions)
     floor: Vector | None = None
-    """What may be gone from the peer's log; None until it has shown that in this session. Nothing of ours is pushed to it before."""
+    """The peer's stable clock, up to which its log may be compacted. None until reported in this session, and no edits are pushed
+    before.
+    """
     distrusted_until: int = -(10**9)
-    """Until when no snapshot is fetched from it: the last one led to nothing."""
+    """No snapshot is fetched from the peer before this time, because the last attempt achieved nothing."""
     was: Vector | None = None
-    """A clock that it once had and has no more."""
+    """A clock that the peer once reported and has since fallen behind."""
     vouched: bool = False
-    """It listens to this session, and knows of no more edits of this node's actor than the node itself."""
+    """Whether the peer accepts this session and knows of no edits by this node's actor that are missing here."""
     misheard_ms: int | None = None
-    """When it first said that it listens to another session of this node's identity, and not to this one since."""
+    """Since when the peer has been reporting that it accepts a different session of this node."""
     cloned: bool = False
-    """It said so again, much later: another process runs with this node's keys."""
+    """Whether that report persisted, which means that another process runs with this node's keys."""
     behind: bool = False
-    """The peer is known to have what we lack."""
+    """Whether the peer has announced further edits that this node has yet to request."""
     asked_ms: int = -(10**9)
     reminded_ms: int = -(10**9)
-    """When it was last asked for its hello, or told to whom this node listens."""
+    """When the hello was last resent, to request the peer's hello or to report the accepted session."""
     answered_ms: int = -(10**9)
     cut_at: bytes | None = None
-    """The hash of its clock when it was last answered, if it lacked more edits than fitted."""
+    """The hash of the peer's clock at the last reply, if its missing edits did not all fit."""
     bad: int = 0
     expelled_ms: int = -(10**9)
     complaint: str = ""
-    """What was last reported of it, so that the same is not reported over and over."""
+    """The last alarm about this peer, to suppress duplicates."""
     cursor: Cursor | None = None
-    """Where the last answer to its digest was cut."""
+    """The point at which the last health reply was truncated."""
     owes_hello: bool = False
     owes_digest: bool = False
-    """The socket refused messages. One digest stands for all of them: the peer asks for what it missed. So nothing queues per peer."""
+    """Whether the socket refused messages. One digest replaces them all, as the peer requests what it missed, so no queue is needed."""
     unasked: bool = False
-    """A ping was among them, and with it a question: that digest asks at once for all that is lacking here."""
+    """Whether a ping for the pull barrier was among them. The digest then bypasses the barrier."""
 
     @property
     def open(self) -> bool:
-        """Whether both directions stand and the versions fit."""
+        """Whether both directions are established and the protocol versions are compatible."""
         return self.up and self.hello is not None
 
     def end_session(self) -> None:
-        """Forget what belongs to one life of the peer's process."""
+        """Reset the state that belongs to one incarnation of the peer."""
         self.hello, self.floor, self.vouched, self.behind, self.cursor = None, None, False, False, None
 
 
 Handlers = dict[type[Message], Callable[[Peer, Any, int], None]]
-"""The classes of messages that a part of the engine takes, and how: it is given the sender, the message and the time."""
+"""A component's handlers by message class. Each is called with the sender, the message and the time."""
 
 
 class Rotation:
-    """Whom to pull from: every peer once per round, each round in a new random order."""
+    """Randomized round-robin selection: each peer is chosen once per round, and each round has a new order."""
 
     def __init__(self, random: "Random") -> None:
         self._random = random
         self._queue: list[str] = []
 
     def next(self, candidates: Iterable[str]) -> str | None:
-        """The next key among the candidates; None if there are none."""
+        """Return the next key among the candidates, or None if there are none."""
         present = set(candidates)
         if not present:
             return None

@@ -1,18 +1,20 @@
-"""Telling members that were retired while they were away, and hearing it.
+"""Retirement notices: informing a member that it was retired while it was unreachable.
 
-Nobody listens to a retired member: its key is refused at the handshake, so it would never learn why. But whoever knocks can be called on.
-A node that refused a retired member's key connects to the address under which that member was registered, says hello, sends the signed edit
-that retired it, with the admissions that prove who signed, and ends the connection. Nothing that the member sends is taken meanwhile.
+A retired member's key is refused at the handshake, so it would never learn the reason. A node that refuses such a key therefore
+*calls* the member: it connects to the member's registered address, sends a hello and the proof, and disconnects. The proof is the
+signed removal edit, plus the admissions that establish its author. Nothing that the member sends is accepted meanwhile.
 
-The retired member cannot commit such an edit: it lacks what that has seen, and gets no more of the configuration. It checks the proof
-against what it knows, shows itself as retired, and ends its connections, until it is started again and told again.
+The retired member cannot commit the removal, because it lacks the edit's dependencies and receives no more configuration. It
+verifies the proof against its own state, reports itself as retired and closes its connections. After a restart, it must be notified
+again.
 
-A node that knocks with keys that were replaced, because it was restored from an older backup, is informed in the same way. After a
-planned change the proof is the one edit that the node itself signed with those keys. Such a node is only called at an address that was
-registered for it or that an admin has named, never at one that the holder of the old keys chooses.
+A node that connects with replaced keys, because it was restored from an older backup, is informed in the same way. After a planned
+key rotation, the proof is the one edit that the node itself signed with those keys. Such a node is only called at an address that
+was registered for it or that an admin specified, never at one that the holder of the old keys chooses.
 
-Two sides that have retired each other would never knock. So an admin calls on retired admins of its own accord now and then, and while a
-call lasts it reads of the other one thing: a proof that it was retired over there. That changes nothing here; people are told.
+Two sides of a split cluster that have retired each other would never try to connect. An admin node therefore calls retired admins
+periodically. During such a call, it accepts only a proof that the other side has retired this node. That proof raises an alarm and
+changes nothing else.
 """
 
 from collections import Counter
@@ -35,22 +37,22 @@ from store.replica.edits import EditError, SignedEdit, decode_edit
 from store.replica.replica import Replica
 
 PROOF_EDITS = 64
-"""More edits than that are no proof: so many admins would have let each other in."""
+"""Maximum number of edits in a proof, which bounds the chain of admins that admitted each other."""
 LOOK_MS = (15_000, 600_000)
-"""The least and the most time between two looks for another side; it grows by a tenth each time."""
+"""Minimum and maximum interval between two checks for a split cluster. The interval grows by 10 % each time."""
 SPLIT_MS = 3 * LOOK_MS[1]
-"""Another side that was not met for so long is no more."""
+"""The other side of a split is forgotten after this long without contact."""
 
 
 class Side(NamedTuple):
-    """Another side: what it had when it retired this node, and when it was last met."""
+    """The other side of a split cluster: its clock when it retired this node, and the time of the last contact."""
 
     clock: Vector
     met_ms: int
 
 
 class _Call(NamedTuple):
-    """A connection to a retired member: what it is to be told, and since when."""
+    """A temporary connection to a retired member, with the proof to send."""
 
     peer: Peer
     proof: tuple[bytes, ...]
@@ -59,16 +61,16 @@ class _Call(NamedTuple):
 
 
 class Farewell:
-    """Both sides. Invariant: nobody that is called is among the mesh's peers."""
+    """Sends and verifies retirement notices. Invariant: a member that is being called is not among the mesh's peers."""
 
     def __init__(self, state: State, mesh: Mesh) -> None:
         self._state = state
         self._mesh = mesh
         self._calls: dict[str, _Call] = {}
         self._knocked_ms: dict[str, int] = {}
-        """When each knocked first."""
+        """When each key was first refused."""
         self._called_ms: dict[str, int] = {}
-        """When each was last called. Only retired members' keys come in here."""
+        """When each key was last called. Contains only the keys of retired members."""
         self._attempts: Counter[Actor] = Counter()
         """How often each replaced actor was called. The calls alternate between its addresses."""
         self.replaced_knock_ms: dict[str, int] = {}
@@ -76,18 +78,21 @@ class Farewell:
         self._replacement: Member | None = None
         """The registration that replaced this node's own, according to a proof."""
         self.sides: dict[str, Side] = {}
-        """By the name of the retired admin that showed it."""
+        """The other sides of a split, by the name of the retired admin that sent the proof."""
         self._read: set[str] = set()
-        """Who has had its say in the present call."""
+        """The keys that have already sent their one reply in the current call."""
         self._look_ms, self._look_due = LOOK_MS[0], 0
         self._sought: list[Member] = []
 
     def concerns(self, key: str) -> bool:
-        """Whether this is the key of a retired member, or a key that was replaced."""
+        """Return whether this is the key of a retired member, or a key that was replaced."""
         return self._retired(key) is not None
 
     def knocked(self, key: str, now_ms: int) -> None:
-        """A key was refused: call its member, if it was retired, was not called lately, and does not stop by itself, as who knows does."""
+        """Call the retired member whose key was refused, unless it was called recently.
+
+        The first call is delayed, because a member that knows of its retirement stops connecting on its own.
+        """
         me = self._state.member
         actor = self._retired(key)
         if actor is None or me is None or not me.active or key in self._mesh.peers or key in self._calls:
@@ -120,16 +125,16 @@ class Farewell:
         state.effects.append(Connect(peer.key, peer.endpoint))
         return True
 
-    def _address(self, ended: Member) -> str:
+    def _address(self, removed: Member) -> str:
         """Return where to call. A node with replaced keys may be where it is registered now, or where it was when the keys changed."""
         replica = self._state.replica
-        new, present = replacement(replica, ended.actor), replica.registry.by_name.get(ended.name)
-        if new is None or present is None:
-            return ended.endpoint
-        if present.curve_key in self._mesh.elsewhere:
-            return self._mesh.elsewhere[present.curve_key]
-        self._attempts[ended.actor] += 1
-        return present.endpoint if self._attempts[ended.actor] % 2 else new.endpoint
+        new, current = replacement(replica, removed.actor), replica.registry.by_name.get(removed.name)
+        if new is None or current is None:
+            return removed.endpoint
+        if current.curve_key in self._mesh.elsewhere:
+            return self._mesh.elsewhere[current.curve_key]
+        self._attempts[removed.actor] += 1
+        return current.endpoint if self._attempts[removed.actor] % 2 else new.endpoint
 
     @property
     def replacement(self) -> Member | None:
@@ -139,36 +144,36 @@ class Farewell:
         return self._replacement or replacement(self._state.replica, self._state.identity.actor)
 
     def follow(self, now_ms: int) -> None:
-        """The members have changed: who is looked for are the retired admins that still hold their names."""
+        """Update the targets of split checks, which are the retired admins that still hold their names."""
         me, members = self._state.member, self._state.replica.registry.by_name.values()
         admin = me is not None and me.active and me.role is Role.ADMIN
-        sought = [m for m in members if m.role is Role.ADMIN and m.state is MemberState.RETIRED] if admin else []
-        if sought != self._sought:
-            self._sought, self._look_ms, self._look_due = sought, LOOK_MS[0], now_ms + LOOK_MS[0]
-            self.sides = {m.name: self.sides[m.name] for m in sought if m.name in self.sides}
+        retired_admins = [m for m in members if m.role is Role.ADMIN and m.state is MemberState.RETIRED] if admin else []
+        if retired_admins != self._sought:
+            self._sought, self._look_ms, self._look_due = retired_admins, LOOK_MS[0], now_ms + LOOK_MS[0]
+            self.sides = {m.name: self.sides[m.name] for m in retired_admins if m.name in self.sides}
         self._calls = {key: call for key, call in self._calls.items() if key not in self._mesh.peers}
 
     def listens(self, key: str) -> bool:
-        """Whether this is an admin that is being called, and may answer."""
+        """Return whether this key belongs to an admin that is being called and may reply."""
         return key in self._calls and self._calls[key].admin
 
     def answered(self, key: str, message: Message, now_ms: int) -> None:
-        """Who is being called says something: of interest is one proof that it has retired this node in turn."""
+        """Process a reply from a called admin. Only one proof that it has retired this node in turn is considered."""
         if not isinstance(message, Delta) or not 0 < len(message.edits) <= PROOF_EDITS or key in self._read:
             return
         self._read.add(key)
         state, name, table = self._state, self._calls[key].peer.name, self._state.replica.authors_copy()
         proof = _readable(message.edits)
         proven_end(table, [signed for signed in proof if not state.replica.has(signed.dot)], state.identity.actor, state.identity.verify)
-        shown = {signed.dot for signed in proof}
-        end = next((end for end in table.ended(state.identity.actor) if end.deed.dot in shown), None)
-        if end is not None:
+        proof_dots = {signed.dot for signed in proof}
+        revocation = next((revocation for revocation in table.ended(state.identity.actor) if revocation.deed.dot in proof_dots), None)
+        if revocation is not None:
             if name not in self.sides:
                 state.alarm(SPLIT, f"{name} is retired here, and this node is retired there: two clusters go on beside each other")
-            self.sides[name] = Side(end.deed.context, now_ms)
+            self.sides[name] = Side(revocation.deed.context, now_ms)
 
     def up(self, key: str, now_ms: int) -> None:
-        """The connection to a member that was called stands."""
+        """Send the hello and the proof once a call is connected."""
         call = self._calls.get(key)
         if call is not None:
             self._state.send((key,), self._mesh.hello(call.peer, now_ms))
@@ -176,7 +181,7 @@ class Farewell:
                 self._state.send((key,), Delta(edits=portion))
 
     def tick(self, now_ms: int) -> None:
-        """End the calls that had their time, and look for another side."""
+        """End expired calls, and check for a split cluster when that is due."""
         if not self._sought and not self._calls:
             return
         if self._sought and now_ms >= self._look_due:
@@ -195,33 +200,33 @@ class Farewell:
 
     def heard(self, raws: Iterable[bytes]) -> bool:
         """Return whether these edits are new proof that this node was retired or that its keys were replaced. If so, it is read-only."""
-        state, found = self._state, tuple(raws)
+        state, encoded = self._state, tuple(raws)
         me = state.member
         if (
             me is None
             or me.state is MemberState.RETIRED
-            or len(found) > PROOF_EDITS
-            or not any(b"retired" in raw or b"evicted" in raw or b"succeeds" in raw for raw in found)
+            or len(encoded) > PROOF_EDITS
+            or not any(b"retired" in raw or b"evicted" in raw or b"succeeds" in raw for raw in encoded)
         ):
             return False
-        new = [signed for signed in _readable(found) if not state.replica.has(signed.dot)]
+        new = [signed for signed in _readable(encoded) if not state.replica.has(signed.dot)]
         own = (signed for signed in new if signed.edit.owner == me.actor and successor(me.name, signed.edit) is not None)
         change = next((signed for signed in own if state.replica.signer(signed) is not None), None)
         if change is not None:
-            ending: Ending | None = Ending(MemberState.RETIRED, change.dot)
-        elif any(b"retired" in raw or b"evicted" in raw for raw in found):
-            ending = proven_end(state.replica.authors_copy(), new, state.identity.actor, state.identity.verify)
+            removal: Ending | None = Ending(MemberState.RETIRED, change.dot)
+        elif any(b"retired" in raw or b"evicted" in raw for raw in encoded):
+            removal = proven_end(state.replica.authors_copy(), new, state.identity.actor, state.identity.verify)
         else:
             return False
-        if ending is None or ending.state is not MemberState.RETIRED:
+        if removal is None or removal.state is not MemberState.RETIRED:
             return False
-        shown = next((signed for signed in new if signed.dot == ending.by), None)
-        self._replacement = _registered_instead(shown, me.name, me.actor)
-        state.replica.believe(state.identity.actor, ending)
+        removal_edit = next((signed for signed in new if signed.dot == removal.by), None)
+        self._replacement = _registered_instead(removal_edit, me.name, me.actor)
+        state.replica.believe(state.identity.actor, removal)
         return True
 
     def goes_on(self, peer: Peer, raws: tuple[bytes, ...]) -> bool:
-        """Whether this is the one edit with which the peer itself changed its keys. Then it is looked for with the new ones."""
+        """Return whether this is the single edit with which the peer rotated its own keys. If so, use the new keys to connect to it."""
         state = self._state
         member = state.replica.registry.by_key.get(peer.key)
         if member is None or not member.active or len(raws) != 1 or b"succeeds" not in raws[0]:
@@ -235,33 +240,36 @@ class Farewell:
 
     def _retired(self, key: str) -> Actor | None:
         replica = self._state.replica
-        for actor, ending in replica.endings.items():
-            held = any(author.curve_key == key for author in replica.authors.get(actor, ()))
-            if held and (ending.state is MemberState.RETIRED or replacement(replica, actor) is not None):
+        for actor, removal in replica.endings.items():
+            has_key = any(author.curve_key == key for author in replica.authors.get(actor, ()))
+            if has_key and (removal.state is MemberState.RETIRED or replacement(replica, actor) is not None):
                 return actor
         return None
 
 
 def replacement(replica: Replica, actor: Actor) -> Member | None:
-    """Return the registration with new keys that ended this actor, or None if the actor has not ended in that way."""
-    ending = replica.endings.get(actor)
-    return ending and _registered_instead(replica.signed(ending.by), replica.authors[actor][0].name, actor)
+    """Return the registration with new keys that replaced this actor, or None if there is none."""
+    removal = replica.endings.get(actor)
+    return removal and _registered_instead(replica.signed(removal.by), replica.authors[actor][0].name, actor)
 
 
-def _registered_instead(ending: SignedEdit | None, name: str, actor: Actor) -> Member | None:
-    members = registered(ending.edit.changes) if ending is not None else ()
+def _registered_instead(removal: SignedEdit | None, name: str, actor: Actor) -> Member | None:
+    members = registered(removal.edit.changes) if removal is not None else ()
     return next((member for member in members if member.name == name and member.active and member.actor != actor), None)
 
 
 def proof_of_end(replica: Replica, actor: Actor) -> tuple[SignedEdit, ...]:
-    """The edit that ended an actor and one that set its level, after the admissions of their authors, and so on; empty if there is none."""
-    ending = replica.endings.get(actor)
-    ended = replica.signed(ending.by) if ending is not None else None
-    if ended is None:
+    """Return the edits that prove an actor's removal, in causal order, or an empty tuple if it was not removed.
+
+    These are the removal, the edit that set its feature level, and the chain of admissions of their authors.
+    """
+    removal = replica.endings.get(actor)
+    removal_edit = replica.signed(removal.by) if removal is not None else None
+    if removal_edit is None:
         return ()
-    levels = sorted((level, by.dot) for level, by in replica.authors_copy().levels if covers(ended.edit.context, by.dot))
+    levels = sorted((level, by.dot) for level, by in replica.authors_copy().levels if covers(removal_edit.edit.context, by.dot))
     proof: dict[Dot, SignedEdit] = {}
-    for signed in (ended, *(replica.signed(dot) for _, dot in levels[-1:])):
+    for signed in (removal_edit, *(replica.signed(dot) for _, dot in levels[-1:])):
         while signed is not None and signed.dot not in proof and len(proof) < PROOF_EDITS:
             proof[signed.dot] = signed
             author = replica.author(signed)
@@ -270,10 +278,10 @@ def proof_of_end(replica: Replica, actor: Actor) -> tuple[SignedEdit, ...]:
 
 
 def _readable(raws: Iterable[bytes]) -> list[SignedEdit]:
-    found = []
+    edits = []
     for raw in raws:
         try:
-            found.append(decode_edit(raw))
+            edits.append(decode_edit(raw))
         except EditError:
             continue
-    return found
+    return edits

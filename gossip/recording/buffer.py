@@ -1,7 +1,7 @@
-"""The inputs of a recording, encoded one behind the other in memory of their own.
+"""An append-only buffer that stores a recording's inputs as msgpack in an anonymous memory mapping.
 
-Kept as objects they would take every free place of the heap. An edit would then find none for its passing copies, and wait for the kernel
-to hand out fresh pages, on every node.
+Stored as objects, the inputs would fill every free slot in the heap. The temporary allocations of each edit would then have to wait
+for fresh pages from the kernel, on every node.
 """
 
 import mmap
@@ -9,15 +9,15 @@ import mmap
 import msgspec
 
 LOOSE_BYTES = 8 * 1024
-"""Less than this is not worth encoding yet."""
+"""Pending inputs are not worth encoding below this size."""
 GROWTH_BYTES = 256 * 1024
-"""Pages that are not written yet take no memory."""
+"""The step by which the mapping grows. Unwritten pages use no memory."""
 _ARRAY = b"\xdd"
-"""In msgpack, before a count of four bytes."""
+"""The msgpack marker of an array with a four-byte length."""
 
 
 class Input(msgspec.Struct, frozen=True, array_like=True):
-    """When the engine was told it, the name of its type, and its msgpack."""
+    """One recorded event: its time, the name of its type and its msgpack encoding."""
 
     at_ms: int
     kind: str
@@ -29,7 +29,7 @@ _decoder = msgspec.msgpack.Decoder(list[Input])
 
 
 class Tape:
-    """Inputs in their order; the newest are still objects."""
+    """A sequence of inputs. The latest ones remain objects until `flush` encodes them."""
 
     def __init__(self) -> None:
         self._encoded = mmap.mmap(-1, GROWTH_BYTES, mmap.MAP_PRIVATE)
@@ -38,12 +38,12 @@ class Tape:
         self._loose_bytes = 0
 
     def append(self, at_ms: int, kept: object, size: int) -> None:
-        """Add what msgpack can hold, and never changes; it takes about `size` bytes as it is."""
+        """Append an immutable, msgpack-serializable object that occupies about `size` bytes."""
         self._loose.append((at_ms, type(kept).__name__, kept))
         self._loose_bytes += size
 
     def tidy(self) -> None:
-        """Encode the newest, if that is worth it. Without memory for that, or with what msgpack cannot hold, they stay as they are."""
+        """Encode the pending inputs if there are enough. They remain objects if encoding or allocation fails."""
         if self._loose_bytes < LOOSE_BYTES:
             return
         self._loose_bytes = 0
@@ -58,7 +58,7 @@ class Tape:
         self._loose.clear()
 
     def read(self) -> list[Input]:
-        """All of them."""
+        """Return all inputs in order."""
         count = self._count + len(self._loose)
         parts = (_ARRAY, count.to_bytes(4, "big"), self._encoded[: self._encoded.tell()], *map(_encoder.encode, self._loose))
         return _decoder.decode(b"".join(parts))

@@ -1,7 +1,9 @@
-"""The engine's events in the form in which a recording keeps them, and back.
+"""Conversion between engine events and the compact records that a recording stores.
 
-Most are kept as they are. Smaller than they are: of this node's own health only what changed since the last time; of edits only their
-bytes; of a message that could not be sent whether it was a hello, as nothing else about it is asked.
+Most events are stored unchanged. Local health is stored as the difference from the previous snapshot, and committed edits as their
+raw bytes. A refused message is stored only if it is a hello or a ping, because the engine treats all others alike.
+
+Recordings store the class and field names of the records, including the private ones, so those names must not change.
 """
 
 from collections.abc import Mapping
@@ -32,7 +34,7 @@ from store.replica.clocks import Dot
 from store.replica.edits import decode_edit
 
 Health = dict[tuple[str, str], Cell]
-"""This node's own health as the last event told it."""
+"""This node's health as of the latest recorded snapshot."""
 
 
 class _Edit(msgspec.Struct, frozen=True):
@@ -48,21 +50,21 @@ class _Edit(msgspec.Struct, frozen=True):
 
 
 class _Batch(msgspec.Struct, frozen=True):
-    """A commit that ended; `why` it failed, if it did."""
+    """A finished commit. `why` is the error message if it failed."""
 
     raws: tuple[bytes, ...]
     why: str | None
 
 
 class _Health(msgspec.Struct, frozen=True):
-    """The cells that changed, packed, and the keys of those that are gone."""
+    """The changed cells, encoded as msgpack, and the keys of the removed cells."""
 
     cells: bytes
     gone: tuple[tuple[str, str], ...]
 
 
 class _Refused(msgspec.Struct, frozen=True):
-    """`hello`: the two frames of the message, if it was a hello or a ping."""
+    """A refused send. `hello` contains the message's two frames if it was a hello or a ping."""
 
     key: str
     hello: tuple[bytes, bytes] | None
@@ -74,16 +76,16 @@ _cells = msgspec.msgpack.Decoder(tuple[Cell, ...])
 _encoder = msgspec.msgpack.Encoder()
 
 
-def reduced(event: Event, health: Health, largest_health: int) -> tuple[Any, int]:
-    """What is kept of an event (`restored` takes its type's name and its msgpack), and how many bytes it takes beside a fixed part.
+def reduced(event: Event, health: Health, max_health_bytes: int) -> tuple[Any, int]:
+    """Return the record to store for an event, and its size in bytes without the fixed overhead.
 
-    `health` is what the last snapshot said, and is brought up to date. Changed health above `largest_health` bytes is kept without detail.
+    `health` holds the previous snapshot and is updated in place. Health changes larger than `max_health_bytes` are stored without detail.
     """
     match event:
         case MessageReceived():
             return event, len(event.body)
         case LocalSnapshot():
-            return _reduced_health(event, health, largest_health)
+            return _reduced_health(event, health, max_health_bytes)
         case Committed():
             return _batch(tuple(signed.raw for signed in event.batch), None)
         case CommitFailed():
@@ -110,33 +112,36 @@ def reduced(event: Event, health: Health, largest_health: int) -> tuple[Any, int
 
 
 def restored(kind: str, body: bytes | msgspec.Raw, health: Health) -> Event:
-    """The event that this was kept of; MsgspecError, ValueError or KeyError if it is damaged. `health` as for `reduced`."""
-    kept = msgspec.msgpack.decode(body, type=_KINDS[kind])
-    match kept:
+    """Rebuild an event from a record's type name and msgpack encoding, updating `health` in place.
+
+    Raises MsgspecError, ValueError or KeyError if the record is damaged.
+    """
+    record = msgspec.msgpack.decode(body, type=_KINDS[kind])
+    match record:
         case _Health():
-            for key in kept.gone:
+            for key in record.gone:
                 health.pop(key, None)
-            health.update({cell.key: cell for cell in _cells.decode(kept.cells)})
+            health.update({cell.key: cell for cell in _cells.decode(record.cells)})
             return LocalSnapshot(tuple(health.values()))
         case _Batch():
-            batch = tuple(decode_edit(raw) for raw in kept.raws)
-            return Committed(batch) if kept.why is None else CommitFailed(batch, kept.why)
+            batch = tuple(decode_edit(raw) for raw in record.raws)
+            return Committed(batch) if record.why is None else CommitFailed(batch, record.why)
         case _Refused():
-            return SendRefused(kept.key, codec.decode(*kept.hello) if kept.hello is not None else Delta())
+            return SendRefused(record.key, codec.decode(*record.hello) if record.hello is not None else Delta())
         case _Edit():
-            # Interned: an edit leaves a field out if it is the default itself, not if it only equals it.
+            # The kind is interned because the encoder omits a default value by identity, not by equality.
             return LocalEdit(
-                kept.request,
-                kept.changes,
-                kept.wall,
-                kept.reason,
-                intern(kept.kind),
-                kept.covers,
-                kept.more,
-                kept.person or "",
-                kept.reserved is True,
+                record.request,
+                record.changes,
+                record.wall,
+                record.reason,
+                intern(record.kind),
+                record.covers,
+                record.more,
+                record.person or "",
+                record.reserved is True,
             )
-    event: Event = kept
+    event: Event = record
     return event
 
 
@@ -144,23 +149,23 @@ def _batch(raws: tuple[bytes, ...], why: str | None) -> tuple[_Batch, int]:
     return _Batch(raws, why), sum(map(len, raws))
 
 
-def _reduced_health(event: LocalSnapshot, health: Health, largest: int) -> tuple[_Health, int]:
+def _reduced_health(event: LocalSnapshot, health: Health, max_bytes: int) -> tuple[_Health, int]:
     fresh = renewed(tuple(health.values()), event.cells)
-    now = {(cell.kind, cell.id): cell for cell in (event.cells if fresh is None else fresh)}
-    changed = tuple(cell for key, cell in now.items() if not _same(health.get(key), cell))
-    gone: tuple[tuple[str, str], ...] = ()
+    current = {(cell.kind, cell.id): cell for cell in (event.cells if fresh is None else fresh)}
+    changed = tuple(cell for key, cell in current.items() if not _same(health.get(key), cell))
+    removed: tuple[tuple[str, str], ...] = ()
     if fresh is None:
-        gone = tuple(sorted(health.keys() - now.keys()))
+        removed = tuple(sorted(health.keys() - current.keys()))
         health.clear()
-    health.update(now)
+    health.update(current)
     cells = _encoder.encode(changed)
-    if len(cells) > largest:
+    if len(cells) > max_bytes:
         cells = _encoder.encode(tuple(cut_down(cell, Cut.DETAIL) for cell in changed))
-    return _Health(cells, gone), len(cells)
+    return _Health(cells, removed), len(cells)
 
 
 def _same(old: Cell | None, new: Cell) -> bool:
-    """Whether the cell says what it said before; what is volatile in it does not count, as it does not for the engine."""
+    """Return whether a cell is unchanged. Volatile fields are ignored, as they are by the engine."""
     return (
         old is not None and old.state == new.state and old.reasons == new.reasons and (old.detail is new.detail or old.detail == new.detail)
     )

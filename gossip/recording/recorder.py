@@ -1,17 +1,16 @@
-"""A bounded recording of everything that an engine was told, from which a run can be repeated.
+"""A bounded recording of the engine's inputs, for deterministic replay.
 
-Theory of operation. The engine is a function of its start and its inputs, so these are kept: an *image* of what it was started with, and
-every event with its time. A recording is made of segments, each an image and what came after it. When a segment has grown to half of the
-bound the next one begins, with a new image; the one before stays, and goes when a third begins. So there is always about half of the bound
-to look back on.
+The engine is a pure function of its initial state and its events. A recording therefore consists of segments, each with an *image*
+of the initial state and the timestamped events that followed. When a segment reaches half of the size limit, a new one starts with
+a new image. The previous segment is retained until a third starts, so about half of the limit is always available as history.
 
-The image at the start of the process is exact: the repeated run does the same, byte for byte. An image taken in mid-life repeats as a
-restart at that moment: the engine starts in the next epoch on what the node held, its connections are put back at once, and what it was
-just waiting for (answers, pieces of health, edits held back) is not known to it. Health of other nodes is in an image as far as it fits.
+A replay from the image taken at process start is exact, byte for byte. An image of a running engine replays as a restart at that
+moment: the engine starts in the next epoch with the same data, and its connections are restored immediately. Pending replies,
+partial health deltas and held-back edits are lost. An image includes as much of the other nodes' health as fits.
 
-Inputs are kept as they are or smaller (`gossip.recording.encoding`), and encoded at a tick, when nothing waits for that
-(`gossip.recording.buffer`). No
-secret is kept; the signatures that this node made are, as without its key they cannot be made again.
+Events are reduced to records (`gossip.recording.encoding`) and encoded during a tick, off the critical path
+(`gossip.recording.buffer`). A recording contains no secrets. It does contain this node's signatures, because a replay cannot
+recreate them without the key.
 """
 
 import hashlib
@@ -43,11 +42,11 @@ if TYPE_CHECKING:
 VERSION = 1
 _MAGIC = "pathmesh-recording"
 _INPUT_BYTES = 200
-"""The most that an input takes in memory beside its own bytes."""
+"""Upper bound on the memory overhead of one input, in bytes."""
 _HEALTH_PART = 8
-"""The part of the bound that health may take, in an image and in one input."""
+"""Health may use one n-th of the size limit, both in an image and in a single input."""
 _GAP_MS = 10_000
-"""No two images are made within this time: under a flood a segment ends early instead."""
+"""Minimum interval between two images. During a flood of events, the segment ends early instead."""
 _TAG_BYTES = 12
 
 
@@ -56,7 +55,7 @@ class RecordingError(ValueError):
 
 
 class Options(msgspec.Struct, frozen=True):
-    """What an engine is started with beside its state: see `Engine`."""
+    """The keyword arguments of `Engine`. Recordings store these field names."""
 
     pull_ms: int = 1_000
     snapshot_within_ms: int | None = None
@@ -64,7 +63,7 @@ class Options(msgspec.Struct, frozen=True):
 
 
 class Image(msgspec.Struct, frozen=True):
-    """All that an engine is started from, but the key it signs with."""
+    """Everything needed to start an engine, except its signing key."""
 
     cluster_id: str
     name: str
@@ -80,27 +79,27 @@ class Image(msgspec.Struct, frozen=True):
     base: bytes | None = None
     streams: dict[str, bytes] = {}
     signatures: dict[bytes, bytes] = {}
-    """What the node signed in this segment: the signature by the beginning of the hash of what it is over."""
+    """The signatures that the node made in this segment, keyed by a prefix of the hash of the signed data."""
     start_ms: int | None = None
-    """When the engine was started, if that was not at once."""
+    """When the engine was started, if that was later than its creation."""
 
     def sign(self, body: bytes) -> bytes:
-        """The node's signature over the body (64 bytes); one that fits nothing if the node did not make it."""
+        """Return the recorded 64-byte signature of the body, or an invalid one if the node never signed it."""
         return self.signatures.get(_tag(body)) or hashlib.sha512(body).digest()
 
 
 def start(image: Image, random: "Random", verify: Verify) -> tuple[Engine, list[Effect]]:
-    """An engine in the state of the image, with this source of randomness in the state that it had, and its first effects.
+    """Start an engine from an image, and return it with its initial effects. `random` is reset to the recorded state.
 
-    RecordingError if the image is damaged.
+    Raises RecordingError if the image is damaged.
     """
     random.setstate(image.random)
     try:
         base = decode_base(image.base) if image.base is not None else None
         replica = Replica(image.cluster_id, verify, [decode_edit(raw) for raw in image.log], base)
         streams = {name: decode_stream(row, image.now_ms) for name, row in image.streams.items()}
-    except ValueError as fault:
-        raise RecordingError(f"a damaged image: {fault}") from None
+    except ValueError as error:
+        raise RecordingError(f"a damaged image: {error}") from None
     identity = Identity(image.name, image.actor, image.epoch, image.boot_nonce, image.sign, verify, image.bootstrap, image.restored)
     options = image.options
     engine = Engine(
@@ -118,12 +117,12 @@ def take_image(
     now_ms: int,
     options: Options,
 ) -> Image:
-    """The image of an engine that is about to be made of this."""
-    left = limit("recording_bytes") // _HEALTH_PART
+    """Return the image of an engine that is about to be created from these arguments."""
+    remaining = limit("recording_bytes") // _HEALTH_PART
     rows: dict[str, bytes] = {}
     for name, stream in streams.items():
-        left -= stream.size
-        if left < 0:
+        remaining -= stream.size
+        if remaining < 0:
             break
         rows[name] = encode_stream(stream)
     return Image(
@@ -133,17 +132,17 @@ def take_image(
 
 
 def image_of(engine: Engine, random: "Random", now_ms: int, options: Options) -> tuple[Image, tuple[Event, ...]]:
-    """The image of a running engine, as if it were restarted now; and the events that put its connections back."""
+    """Return the image of a running engine as if it restarted now, and the events that restore its connections."""
     me = engine.identity
     others = {name: stream for name, stream in engine.exchange.streams.items() if name != me.name}
     image = take_image(me, engine.replica, others, random, now_ms, options)
-    back: list[Event] = []
+    opening: list[Event] = []
     for key, peer in engine.peers.items():
         if peer.up:
-            back.append(PeerUp(key))
+            opening.append(PeerUp(key))
         if peer.hello is not None:
-            back.append(MessageReceived(key, *codec.encode(peer.hello, peer.hello.boot_nonce[:SESSION_BYTES])))
-    return msgspec.structs.replace(image, epoch=me.epoch + 1), tuple(back)
+            opening.append(MessageReceived(key, *codec.encode(peer.hello, peer.hello.boot_nonce[:SESSION_BYTES])))
+    return msgspec.structs.replace(image, epoch=me.epoch + 1), tuple(opening)
 
 
 def _encoded(base: Base | None) -> bytes | None:
@@ -173,50 +172,50 @@ class _Segment:
     start_ms: int | None = None
     bytes: int = 0
     ended: bool = False
-    """Something was left out: nothing more is kept here."""
+    """Whether an event was dropped, after which this segment stores nothing more."""
     health: Health = field(default_factory=dict)
     """The last snapshot in this segment."""
 
 
 class Recording:
-    """The ring. Invariants: at most two segments, which together keep no more than the bound beside their images."""
+    """A ring of at most two segments, which together stay within the size limit, not counting their images."""
 
-    def __init__(self, limit_bytes: int, renew: Callable[[int], tuple[Image, tuple[Event, ...]] | None]) -> None:
-        """`renew(now_ms)` makes an image of the engine as it is, and the events that belong to it; None: not at this moment."""
+    def __init__(self, limit_bytes: int, capture: Callable[[int], tuple[Image, tuple[Event, ...]] | None]) -> None:
+        """`capture(now_ms)` returns an image of the running engine and its opening events, or None if that is not possible now."""
         self._half = limit_bytes // 2
         self._largest_health = limit_bytes // _HEALTH_PART
-        self._renew = renew
+        self._renew = capture
         self._segments: list[_Segment] = []
 
     def begin(self, image: Image, opening: Iterable[Event] = ()) -> None:
-        """Begin a segment."""
+        """Start a new segment."""
         self._segments = [*self._segments[-1:], _Segment(image)]
         for event in opening:
             self._keep(self._segments[-1], event, image.now_ms)
 
     def started(self, now_ms: int) -> None:
-        """The engine of the first image was started."""
+        """Record when the engine of the first image was started."""
         if self._segments:
             self._segments[-1].start_ms = now_ms
 
     def note(self, event: Event, now_ms: int) -> None:
-        """Keep what the engine is about to be told."""
+        """Record an event that the engine is about to process."""
         if not self._segments:
             return
         segment = self._segments[-1]
         if segment.bytes >= self._half:
-            renewed = self._renew(now_ms) if now_ms - segment.image.now_ms >= _GAP_MS else None
-            if renewed is None:
+            captured = self._renew(now_ms) if now_ms - segment.image.now_ms >= _GAP_MS else None
+            if captured is None:
                 segment.ended = True
                 return
-            self.begin(*renewed)
+            self.begin(*captured)
             segment = self._segments[-1]
         self._keep(segment, event, now_ms)
         if isinstance(event, Tick):
             segment.inputs.tidy()
 
     def signing(self, sign: Callable[[bytes], bytes]) -> Callable[[bytes], bytes]:
-        """The function, which from now on also notes the signatures that it makes."""
+        """Wrap a signing function so that its signatures are recorded."""
 
         def noted(body: bytes) -> bytes:
             signature = sign(body)
@@ -230,7 +229,7 @@ class Recording:
         return noted
 
     def dump(self) -> bytes:
-        """The recording as it is now, for `load`."""
+        """Serialize the recording in the format that `load_recording` reads."""
         segments = [
             _Written(
                 msgspec.structs.replace(segment.image, signatures=segment.signatures, start_ms=segment.start_ms),
@@ -241,24 +240,24 @@ class Recording:
         return msgspec.msgpack.encode(_File(_MAGIC, VERSION, segments))
 
     def _keep(self, segment: _Segment, event: Event, now_ms: int) -> None:
-        kept, size = reduced(event, segment.health, self._largest_health)
-        segment.inputs.append(now_ms, kept, size + _INPUT_BYTES)
+        record, size = reduced(event, segment.health, self._largest_health)
+        segment.inputs.append(now_ms, record, size + _INPUT_BYTES)
         segment.bytes += size + _INPUT_BYTES
 
 
 def load(data: bytes) -> list[tuple[Image, list[tuple[int, Event]]]]:
-    """The segments, oldest first: the image to `start` from, and each event with its time; RecordingError for anything else."""
+    """Return each segment's image and timestamped events, oldest first. Raises RecordingError if the data is not a valid recording."""
     try:
-        found = msgspec.msgpack.decode(data, type=_File)
-        if (found.magic, found.version) != (_MAGIC, VERSION):
+        file = msgspec.msgpack.decode(data, type=_File)
+        if (file.magic, file.version) != (_MAGIC, VERSION):
             raise RecordingError(f"no recording of version {VERSION}")
-        return [(segment.image, _events(segment.inputs)) for segment in found.segments]
+        return [(segment.image, _events(segment.inputs)) for segment in file.segments]
     except RecordingError:
         raise
-    except (msgspec.MsgspecError, ValueError, KeyError, TypeError, RecursionError) as fault:
-        raise RecordingError(f"not a recording: {fault}") from None
+    except (msgspec.MsgspecError, ValueError, KeyError, TypeError, RecursionError) as error:
+        raise RecordingError(f"not a recording: {error}") from None
 
 
 def _events(inputs: Iterable[Input]) -> list[tuple[int, Event]]:
     health: Health = {}
-    return [(given.at_ms, restored(given.kind, given.body, health)) for given in inputs]
+    return [(recorded.at_ms, restored(recorded.kind, recorded.body, health)) for recorded in inputs]

@@ -1,1 +1,1 @@
-"""What replaces the state that a node stands on."""
+"""Log compaction, snapshot transfer, and the repair of diverged or damaged replicas."""

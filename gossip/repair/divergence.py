@@ -1,16 +1,18 @@
-"""Repair: two nodes that have the same edits and different states find out where, and what of it can be put right.
+"""Divergence repair: range-based set reconciliation between two nodes that have the same edits but different states.
 
-Theory of operation. The asker compares ranges of the sorted live keys by count and hash; a range that differs is split in 16 by the
-answerer, and one of at most 16 keys is listed with the dots and hashes of each key's siblings. All questions are the asker's, one at a
-time; the answerer only reads, and remembers nothing. Each side asks for itself and changes itself alone.
+The initiator compares ranges of the sorted live keys by count and hash. The responder splits a differing range into 16 subranges.
+For a range of at most 16 keys, it lists the dots and hashes of each key's siblings. The initiator sends one request at a time, and
+the responder is read-only and stateless. Each side runs its own comparison and changes only its own state.
 
-There is one honest way for two such states to differ: one side has collected a deletion, while an edit that had not seen it was still on
-its way and then found the key gone here, and deleted there. That side takes the deletion back, so that both show the same conflict.
-Anything else (a value that one side lacks, or has otherwise) is the mark of a damage, and who is right cannot be told: the key is frozen on
-both sides, never merged by guess. Both judge by the same rule from the same two lists.
+Such states can differ legitimately in only one way. One node compacted a deletion while a concurrent edit was still in transit, so
+the edit met no tombstone there, but did on the other node. The first node restores the deletion, so that both show the same
+conflict.
 
-A comparison ends for certain: an answerer's first split says how many keys it has, which fixes the whole tree of ranges; an answer
-that does not fit in there, or does not answer, ends it.
+Any other difference, such as a missing or different value, indicates corruption. There is no way to know which side is right, so
+the key is frozen on both sides instead of merged by guesswork. Both sides apply the same rule to the same two lists.
+
+A comparison always terminates. The responder's first split states its key count, which determines the whole tree of ranges. A reply
+that contradicts the tree or does not answer the request aborts the comparison.
 """
 
 from collections import Counter
@@ -34,8 +36,10 @@ from store.replica.replica import Replica
 
 
 class Step(NamedTuple):
-    """What to do after a message: send these; and at the end of a comparison, which has `frozen` set (perhaps to nothing): take these
-    deletions back, by key, and freeze these keys.
+    """The actions to take after a repair message.
+
+    `send` contains the messages to send. When a comparison ends, `frozen` is the (possibly empty) set of keys to freeze, and
+    `readmit` contains the deletions to restore, by key.
     """
 
     send: tuple[Ranges, ...] = ()
@@ -45,22 +49,22 @@ class Step(NamedTuple):
 
 @dataclass(slots=True)
 class _Doubt:
-    """A key in which nothing but deletions differ: `missing` here, and `extra` here."""
+    """A key whose siblings differ only in deletions. `missing` exist only on the peer, and `extra` only here."""
 
     missing: frozenset[Dot]
     extra: frozenset[Dot]
 
 
 class _Refused(Exception):
-    """The answer is none to what was asked."""
+    """The reply does not match the request."""
 
 
 @dataclass(slots=True)
 class _Run:
-    """One comparison, as far as it is.
+    """The state of one comparison.
 
-    `todo` are ranges that differ, with the peer's count (None in the first: unknown). They are taken from the end, so that few are open at
-    a time; what keys they lead to is settled before the next.
+    `todo` is a stack of differing ranges with the peer's key count, which is None for the initial range. Depth-first order keeps
+    few ranges open at a time. The keys found in one request are resolved before the next ranges are requested.
     """
 
     clock: bytes
@@ -70,19 +74,19 @@ class _Run:
     open: tuple[tuple[str, str, int | None], ...] = ()
     doubts: dict[str, _Doubt] = field(default_factory=dict)
     collected: dict[KeyDot, bool] = field(default_factory=dict)
-    """What the peer lacks, and whether it may have collected it."""
+    """The deletions missing on the peer, and whether it may have compacted each."""
     edits: dict[Dot, SignedEdit | None] = field(default_factory=dict)
-    """What was asked for; None if the peer does not have it, or it is worth nothing."""
+    """The requested edits. None if the peer does not have the edit, or it is invalid."""
     frozen: set[str] = field(default_factory=set)
     readmit: dict[str, SignedEdit] = field(default_factory=dict)
     bytes: int = 0
 
 
 class Repair:
-    """Compares this node's state with peers', and answers theirs. Invariant: never more than `repairs` runs, each bounded."""
+    """Runs comparisons with peers, and answers theirs. Invariant: there are at most `repairs` comparisons, each of bounded size."""
 
     def __init__(self, replica_of: Callable[[], Replica], counters: Counter[str] | None = None) -> None:
-        """`replica_of` gives the replica as it is now."""
+        """`replica_of` returns the current replica."""
         self._replica_of = replica_of
         self._counters: Counter[str] = Counter() if counters is None else counters
         self._runs: dict[str, _Run] = {}
@@ -90,9 +94,9 @@ class Repair:
         self._cached: KeyIndex | None = None
 
     def start(self, peer_key: str) -> Ranges:
-        """Begin a comparison with this peer (anew, if one is under way): both must have the same clock, and no edits of unknown kinds.
+        """Start or restart a comparison with a peer. Both nodes must have the same clock and no edits of unknown kinds.
 
-        An answer that is lost ends it; so begin again as long as the states differ. One run of both sides puts right what can be.
+        A lost reply ends the comparison, so call this again while the states differ. One run on each side repairs all that can be repaired.
         """
         index = self._index()
         self._runs.pop(peer_key, None)
@@ -105,7 +109,7 @@ class Repair:
         return everything
 
     def take(self, peer_key: str, ranges: Ranges) -> Step:
-        """Answer a question, or go on after the answer to this node's own. Never raises for what a peer says."""
+        """Answer a request, or continue this node's comparison with a reply. Never raises, whatever the peer sent."""
         if not ranges.answer:
             return Step((self._answer(ranges),))
         run = self._runs.get(peer_key)
@@ -120,12 +124,12 @@ class Repair:
             del self._runs[peer_key]
             self._counters["repairs_failed"] += 1
             return Step()
-        question = self._next(run, index)
-        if question is None:
+        request = self._next(run, index)
+        if request is None:
             del self._runs[peer_key]
             return Step((), run.readmit, frozenset(run.frozen))
-        run.asked = question
-        return Step((question,))
+        run.asked = request
+        return Step((request,))
 
     def _index(self) -> KeyIndex:
         replica = self._replica_of()
@@ -136,47 +140,47 @@ class Repair:
     # -- answering ----------------------------------------------------------------------------------------------------
 
     def _answer(self, asked: Ranges) -> Ranges:
-        """What this node has of it, as much as fits; nothing if the states cannot be compared."""
+        """Return as much of the requested data as fits, or an empty reply if the states cannot be compared."""
         replica = self._replica_of()
         own = clock_hash(replica.fold.clock)
         if asked.clock != own or replica.unknown_kinds:
             return Ranges(asked.number, own, True)
         index = self._index()
         parts: list[RangePart] = []
-        left = limit("repair_message_bytes")
+        remaining = limit("repair_message_bytes")
         for number, wanted in enumerate(asked.ask):
             part = index.part(number, wanted)
-            left -= len(msgspec.msgpack.encode(part))
-            if left < 0:
+            remaining -= len(msgspec.msgpack.encode(part))
+            if remaining < 0:
                 break
             parts.append(part)
-        gone = tuple(entry for entry in asked.absent if _may_have_collected(replica, entry))
+        compacted = tuple(entry for entry in asked.absent if _may_have_collected(replica, entry))
         edits: list[bytes] = []
-        left = limit("repair_message_bytes")
+        remaining = limit("repair_message_bytes")
         for pair in asked.want:
             raw = replica.raw(Dot(*pair))
             if raw is not None:
-                left -= len(raw)
-                if left < 0 and edits:
+                remaining -= len(raw)
+                if remaining < 0 and edits:
                     break
                 edits.append(raw)
-        return Ranges(asked.number, own, True, parts=tuple(parts), absent=gone, edits=tuple(edits))
+        return Ranges(asked.number, own, True, parts=tuple(parts), absent=compacted, edits=tuple(edits))
 
-    # -- asking -------------------------------------------------------------------------------------------------------
+    # -- requesting ---------------------------------------------------------------------------------------------------
 
     def _next(self, run: _Run, index: KeyIndex) -> Ranges | None:
-        """The next question of a run; None if it is at its end."""
+        """Return the next request of a comparison, or None if it is finished."""
         while run.bytes <= limit("repair_bytes"):
             if run.doubts:
-                question = self._about_doubts(run)
-                if question is not None:
-                    return question
+                request = self._about_doubts(run)
+                if request is not None:
+                    return request
                 self._judge(run)
                 run.doubts.clear()
                 run.collected.clear()
             elif run.todo:
-                most = limit("repair_ranges")
-                run.open, run.todo = tuple(run.todo[-most:]), run.todo[:-most]
+                max_ranges = limit("repair_ranges")
+                run.open, run.todo = tuple(run.todo[-max_ranges:]), run.todo[:-max_ranges]
                 return self._question(run, ask=tuple(index.between(low, high) for low, high, _ in run.open))
             else:
                 return None
@@ -185,13 +189,13 @@ class Repair:
         return None
 
     def _about_doubts(self, run: _Run) -> Ranges | None:
-        most = limit("repair_ranges")
-        extra = (KeyDot(key, *dot) for key, doubt in run.doubts.items() for dot in sorted(doubt.extra))
-        absent = tuple(islice((entry for entry in extra if entry not in run.collected), most))
+        max_items = limit("repair_ranges")
+        extra = (KeyDot(key, *dot) for key, difference in run.doubts.items() for dot in sorted(difference.extra))
+        absent = tuple(islice((entry for entry in extra if entry not in run.collected), max_items))
         if absent:
             return self._question(run, absent=absent)
-        missing = dict.fromkeys(dot for doubt in run.doubts.values() for dot in sorted(doubt.missing))
-        want = tuple(islice((dot for dot in missing if dot not in run.edits), most))
+        missing = dict.fromkeys(dot for difference in run.doubts.values() for dot in sorted(difference.missing))
+        want = tuple(islice((dot for dot in missing if dot not in run.edits), max_items))
         return self._question(run, want=want) if want else None
 
     def _question(
@@ -207,24 +211,24 @@ class Repair:
         return Ranges(run.number, run.clock, ask=ask, absent=absent, want=want)
 
     def _learn(self, run: _Run, index: KeyIndex, answer: Ranges) -> None:
-        """Take the answer to the last question; _Refused if it is none."""
-        asked = run.asked
-        if asked.ask:
-            told = {part.index: part for part in answer.parts}
-            if not told or len(told) < len(answer.parts) or not told.keys() <= set(range(len(run.open))):
+        """Process the reply to the last request. Raises `_InvalidReply` if it does not match."""
+        request = run.asked
+        if request.ask:
+            parts = {part.index: part for part in answer.parts}
+            if not parts or len(parts) < len(answer.parts) or not parts.keys() <= set(range(len(run.open))):
                 raise _Refused
-            run.todo += [wanted for number, wanted in enumerate(run.open) if number not in told]
-            for number, part in told.items():
+            run.todo += [wanted for number, wanted in enumerate(run.open) if number not in parts]
+            for number, part in parts.items():
                 if not part.equal:
                     self._compare(run, index, *run.open[number], part)
-        elif asked.absent:
-            gone = set(answer.absent)
-            run.collected.update({entry: entry in gone for entry in asked.absent})
+        elif request.absent:
+            compacted = set(answer.absent)
+            run.collected.update({entry: entry in compacted for entry in request.absent})
         else:
-            self._take_edits(run, {Dot(*pair) for pair in asked.want}, answer.edits)
+            self._take_edits(run, {Dot(*pair) for pair in request.want}, answer.edits)
 
     def _compare(self, run: _Run, index: KeyIndex, low: str, high: str, count: int | None, part: RangePart) -> None:
-        """Go on into a range that differs: into the parts of it that do, or key by key."""
+        """Descend into a differing range: queue its differing subranges, or compare its keys."""
         if part.split:
             total = sum(r.count for r in part.split)
             ends = list(pairwise((low, *(r.low for r in part.split[1:]), high)))
@@ -241,21 +245,21 @@ class Repair:
         names = [listed.key for listed in part.keys]
         if count not in (None, len(names)) or not _ascending(names, low, high):
             raise _Refused
-        theirs = {listed.key: listed for listed in part.keys}
+        peer_keys = {listed.key: listed for listed in part.keys}
         for key in dict.fromkeys((*index.within(low, high), *names)):
-            self._compare_key(run, index, key, theirs.get(key))
+            self._compare_key(run, index, key, peer_keys.get(key))
 
-    def _compare_key(self, run: _Run, index: KeyIndex, key: str, theirs: ListedKey | None) -> None:
-        if theirs is not None and theirs.hash == index.hash_of(key):
+    def _compare_key(self, run: _Run, index: KeyIndex, key: str, peer_entry: ListedKey | None) -> None:
+        if peer_entry is not None and peer_entry.hash == index.hash_of(key):
             return
-        here = {s.dot: value_hash(s.value) for s in self._replica_of().fold.siblings(key)}
-        there = {Dot(s.actor, s.counter): s.value for s in theirs.siblings} if theirs is not None else {}
-        missing, extra = frozenset(there.keys() - here.keys()), frozenset(here.keys() - there.keys())
+        local = {s.dot: value_hash(s.value) for s in self._replica_of().fold.siblings(key)}
+        remote = {Dot(s.actor, s.counter): s.value for s in peer_entry.siblings} if peer_entry is not None else {}
+        missing, extra = frozenset(remote.keys() - local.keys()), frozenset(local.keys() - remote.keys())
         if (
-            (theirs is not None and theirs.more)
-            or any(there[dot] != here[dot] for dot in here.keys() & there.keys())
-            or any(there[dot] != DELETED for dot in missing)
-            or any(here[dot] != DELETED for dot in extra)
+            (peer_entry is not None and peer_entry.more)
+            or any(remote[dot] != local[dot] for dot in local.keys() & remote.keys())
+            or any(remote[dot] != DELETED for dot in missing)
+            or any(local[dot] != DELETED for dot in extra)
             or not (missing or extra)
         ):
             _freeze(run, key)
@@ -263,9 +267,9 @@ class Repair:
             run.doubts[key] = _Doubt(missing, extra)
 
     def _take_edits(self, run: _Run, wanted: set[Dot], raws: tuple[bytes, ...]) -> None:
-        """Keep the edits that are real and had a right to what they did. Those that did not come are asked for again, unless none came."""
+        """Store the edits that are authentic and authorized. Omitted edits are requested again, unless the reply contained none."""
         replica = self._replica_of()
-        came: dict[Dot, SignedEdit | None] = {}
+        received: dict[Dot, SignedEdit | None] = {}
         for raw in raws:
             try:
                 signed = decode_edit(raw)
@@ -274,33 +278,34 @@ class Repair:
             if signed.dot not in wanted:
                 raise _Refused
             run.bytes += len(raw)
-            came[signed.dot] = signed if replica.signer(signed) is not None and not replica.is_void(signed) else None
-        run.edits.update(came or dict.fromkeys(wanted))
+            received[signed.dot] = signed if replica.signer(signed) is not None and not replica.is_void(signed) else None
+        run.edits.update(received or dict.fromkeys(wanted))
 
     def _judge(self, run: _Run) -> None:
-        """Decide what was in doubt: take a deletion back that can only have been collected here, leave what was so there, freeze the rest.
+        """Resolve the keys that differ only in deletions.
 
-        Both sides see the same siblings if both follow this, and none of them may have replaced another. Of several deletions of one key
-        one is taken back at a time. What was not answered yet is left out.
+        A deletion that can only have been compacted here is restored. One that the peer compacted is left to the peer. Any other
+        key is frozen. Both sides end up with the same siblings, provided that no sibling supersedes another. Only one deletion per
+        key is restored at a time, and keys with outstanding requests are skipped.
         """
         replica = self._replica_of()
         read = cache(replica.signed)  # one edit may have written thousands of keys
-        for key, doubt in run.doubts.items():
-            if not (doubt.missing <= run.edits.keys() and all(KeyDot(key, *dot) in run.collected for dot in doubt.extra)):
+        for key, difference in run.doubts.items():
+            if not (difference.missing <= run.edits.keys() and all(KeyDot(key, *dot) in run.collected for dot in difference.extra)):
                 continue
-            here = {s.dot: read(s.dot) for s in replica.fold.siblings(key)}
-            siblings = here | {dot: run.edits[dot] for dot in doubt.missing}
+            local = {s.dot: read(s.dot) for s in replica.fold.siblings(key)}
+            siblings = local | {dot: run.edits[dot] for dot in difference.missing}
             edits = [signed.edit for signed in siblings.values() if signed is not None]
-            deletions = [edit for edit in edits if edit.dot in doubt.missing]
+            deletions = [edit for edit in edits if edit.dot in difference.missing]
             if (
                 len(edits) == len(siblings)
                 and all(key in edit.changes and edit.changes[key] is None and covers(replica.floor, edit.dot) for edit in deletions)
-                and all(run.collected[KeyDot(key, *dot)] for dot in doubt.extra)
+                and all(run.collected[KeyDot(key, *dot)] for dot in difference.extra)
                 and not any(replaces(edit, key, dot) for edit in edits for dot in siblings if dot != edit.dot)
             ):
-                back = siblings[min(doubt.missing)] if doubt.missing else None
-                if back is not None:
-                    run.readmit[key] = back
+                restored = siblings[min(difference.missing)] if difference.missing else None
+                if restored is not None:
+                    run.readmit[key] = restored
             else:
                 _freeze(run, key)
 
@@ -311,12 +316,12 @@ def _freeze(run: _Run, key: str) -> None:
 
 
 def _ascending(names: list[str], low: str, high: str) -> bool:
-    """Whether these are all different, in order, and within the range."""
-    ends = all(low <= name and (not high or name < high) for name in names)
-    return ends and all(a < b for a, b in pairwise(names))
+    """Return whether the names are strictly ascending and within the range."""
+    in_range = all(low <= name and (not high or name < high) for name in names)
+    return in_range and all(a < b for a, b in pairwise(names))
 
 
 def _may_have_collected(replica: Replica, entry: KeyDot) -> bool:
-    """Whether this deletion is here, or may have been collected here."""
+    """Return whether this deletion is present here or may have been compacted here."""
     dot = Dot(entry.actor, entry.counter)
     return covers(replica.floor, dot) or any(s.dot == dot for s in replica.fold.siblings(entry.key))

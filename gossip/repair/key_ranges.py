@@ -1,4 +1,4 @@
-"""The live keys of one state, sorted, with the hash and count of any range of them at the cost of two searches."""
+"""A sorted index of a replica's live keys, which gives the hash and count of any range with two binary searches."""
 
 import hashlib
 from bisect import bisect_left
@@ -19,7 +19,7 @@ _MODULUS = 2**256
 
 
 def value_hash(value: object) -> bytes:
-    """SHA-256 of a value in its one form (32 bytes)."""
+    """Return the SHA-256 of a value's canonical encoding."""
     return hashlib.sha256(_canonical.encode(value)).digest()
 
 
@@ -34,13 +34,14 @@ class _Entry(NamedTuple):
 
 
 class KeyIndex:
-    """One state. A deletion that stands alone is no live key: it may be collected here and not there.
+    """The index of one state.
 
-    The hash of a range is a sum over its keys, so sums of all keys up to each place give it.
+    A key whose only sibling is a deletion is not live, because it may be compacted on some nodes and not on others. The hash of a
+    range is the sum of its keys' hashes, so it can be computed from prefix sums.
     """
 
     def __init__(self, replica: Replica, old: "KeyIndex | None" = None) -> None:
-        """Keys whose siblings are still those of `old` cost no hashing."""
+        """Build the index, reusing the hashes in `old` for keys whose siblings are unchanged."""
         fold = replica.fold
         self.clock = dict(fold.clock)
         self.clock_hash = clock_hash(fold.clock)
@@ -49,40 +50,40 @@ class KeyIndex:
         for key in sorted(fold):
             siblings = fold.siblings(key)
             if len(siblings) > 1 or siblings[0].value is not None:
-                known = old._entries.get(key) if old is not None else None
-                self._entries[key] = known if known is not None and known.siblings is siblings else _entry(key, siblings)
+                cached = old._entries.get(key) if old is not None else None
+                self._entries[key] = cached if cached is not None and cached.siblings is siblings else _entry(key, siblings)
         self.keys = list(self._entries)
         self._sums = [0]
         for entry in self._entries.values():
             self._sums.append(self._sums[-1] + int.from_bytes(entry.hash, "big"))
 
     def fits(self, replica: Replica) -> bool:
-        """Whether the replica is still in this state."""
+        """Return whether the index is still valid for the replica."""
         return replica.fold.state_hash == self.state_hash and replica.fold.clock == self.clock
 
     def hash_of(self, key: str) -> bytes | None:
-        """The hash of the key and its siblings; None if it is not live."""
+        """Return the hash of the key and its siblings, or None if the key is not live."""
         entry = self._entries.get(key)
         return entry.hash if entry is not None else None
 
     def within(self, low: str, high: str) -> list[str]:
-        """The keys from `low` on and before `high`; an empty `high` is the end."""
+        """Return the keys in the half-open range from `low` to `high`. An empty `high` means no upper bound."""
         first, last = self._places(low, high)
         return self.keys[first:last]
 
     def between(self, low: str, high: str) -> KeyRange:
-        """The range as it is here."""
+        """Return the count and hash of the range."""
         first, last = self._places(low, high)
         return KeyRange(low, high, last - first, ((self._sums[last] - self._sums[first]) % _MODULUS).to_bytes(32, "big"))
 
     def part(self, index: int, asked: KeyRange) -> RangePart:
-        """The answer to one asked range."""
+        """Return the reply for one requested range: equal, a list of keys, or subranges."""
         if self.between(asked.low, asked.high) == asked:
             return RangePart(index, True)
         first, last = self._places(asked.low, asked.high)
         if last - first <= REPAIR_FAN:
             return RangePart(index, False, keys=tuple(map(self._listed, self.keys[first:last])))
-        inner = [self.keys[first + place] for place in islice(shares(last - first), 1, REPAIR_FAN)]
+        inner = [self.keys[first + offset] for offset in islice(shares(last - first), 1, REPAIR_FAN)]
         return RangePart(index, False, tuple(self.between(*ends) for ends in pairwise((asked.low, *inner, asked.high))))
 
     def _places(self, low: str, high: str) -> tuple[int, int]:
@@ -91,8 +92,8 @@ class KeyIndex:
 
     def _listed(self, key: str) -> ListedKey:
         entry = self._entries[key]
-        most = limit("repair_siblings")
-        return ListedKey(key, entry.hash, entry.listed[:most], len(entry.listed) > most)
+        max_siblings = limit("repair_siblings")
+        return ListedKey(key, entry.hash, entry.listed[:max_siblings], len(entry.listed) > max_siblings)
 
 
 def _entry(key: str, siblings: Siblings) -> _Entry:
@@ -101,5 +102,5 @@ def _entry(key: str, siblings: Siblings) -> _Entry:
 
 
 def shares(count: int) -> Iterator[int]:
-    """Where each of the parts of `count` keys begins, and where the last one ends."""
+    """Return the boundary offsets that split `count` keys into `REPAIR_FAN` parts, including both ends."""
     return (count * part // REPAIR_FAN for part in range(REPAIR_FAN + 1))

@@ -1,7 +1,11 @@
-"""What changes the base that the configuration stands on: collecting stable edits, catching up by a snapshot, repairing a divergence.
+"""Operations that replace the checkpoint: log compaction, catching up from a snapshot, and divergence repair.
 
-Each of them works out a new base in memory, asks for it to be made durable in one transaction, and takes effect when that is done; nothing
-else is written meanwhile. If it fails, nothing has happened, and it is tried again when there is reason to.
+Each operation computes a new checkpoint in memory and has it written in one transaction. It takes effect only once that is durable,
+and nothing else is written meanwhile. A failed operation changes nothing, and is retried when its trigger occurs again.
+
+Compaction removes causally stable edits from the log. A node fetches a snapshot if it needs edits that its peers have compacted, or
+if its stored edits are damaged. Local changes that the snapshot's history never saw are then rewritten as *late edits*. Repair
+starts when a peer reports the same clock but a different state hash.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -33,28 +37,28 @@ from store.replica.snapshot_merge import LateChange, absorb
 LOOK_EVERY_MS = 10_000
 REPAIR_EVERY_MS = 10_000
 DISTRUST_MS = 30_000
-"""After a transfer that led to nothing the same peer is not asked for another so soon."""
+"""How long to wait before requesting another snapshot from a peer whose last transfer achieved nothing."""
 CHECK_PAUSE_MS = 30_000
 CHECK_PAUSE_MAX_MS = 3_600_000
-"""Between two checks of all stored signatures. For the peer that caused one which found nothing, the pause doubles."""
+"""Maximum interval between checks of all stored signatures for one peer. It doubles with each check that finds no damage."""
 
 
 class Upkeep:
-    """One rebase at a time, never beside a commit."""
+    """Schedules checkpoint changes. Only one runs at a time, and never concurrently with a commit."""
 
     def __init__(
         self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy, authoring: Authoring, now_ms: int, *, collect_edits: int
     ) -> None:
         self.frozen: frozenset[str] = frozenset()
-        """Keys in which this node and a peer differ, and which nothing here may decide."""
+        """The keys whose divergence from a peer cannot be repaired automatically."""
         self.diverged: set[str] = set()
-        """The peers that have the same edits and another state."""
+        """The names of the peers that have the same edits but a different state."""
         self.busy = False
-        """Whether a rebase is under way."""
+        """Whether a checkpoint is being written."""
         self.replaced: set[str] = set()
-        """The keys that a finished rebase may have changed; taken by the engine."""
+        """The keys that the last operation may have changed. The engine consumes them."""
         self.late: list[SignedEdit] = []
-        """This node's late edits that a finished rebase made; taken by the engine."""
+        """The late edits that the last operation created. The engine consumes them."""
         self._state = state
         self._mesh = mesh
         self._intake = intake
@@ -66,25 +70,25 @@ class Upkeep:
         self._repair = Repair(lambda: state.replica, state.counters)
         self._repair_due = self._check_due = now_ms
         self._unchecked: set[str] = set()
-        """The peers that began to differ since the stored signatures were last checked."""
+        """The peers that have diverged since the stored signatures were last checked."""
         self._vain_checks: dict[str, tuple[int, int]] = {}
-        """By peer: when it last caused a check that found nothing, and the pause after that."""
+        """For each peer, when it last triggered a check that found no damage, and the backoff since then."""
         self._agreed: set[str] = set()
-        """The peers that have shown this node's state at its present clock. While there are any, who differs is the odd one out."""
+        """The peers that confirmed this node's state at its current clock. While there are any, a differing peer is presumed wrong."""
         self._agreed_clock = b""
         self._arrived: bytes | None = None
         self._readmit: Mapping[str, SignedEdit] = {}
         self._collect_edits = collect_edits
         self._look_due = now_ms + LOOK_EVERY_MS
         self._kept = (0, 0)
-        """How many edits, and bytes of them, the last look left."""
+        """The number and total size of the edits that remained after the last compaction."""
         self.handlers: Handlers = {Fetch: self.fetch, Chunk: self.chunk, Ranges: self.ranges}
         self._find_damage()
 
     # -- the pipeline -------------------------------------------------------------------------------------------------
 
     def advance(self) -> None:
-        """Begin what waits for the disk, if that is free."""
+        """Start a pending snapshot installation or repair, if no transaction is in flight."""
         if self.busy or self._intake.in_flight:
             return
         if self._arrived is not None:
@@ -95,7 +99,7 @@ class Upkeep:
             try:
                 replica = self._state.replica.readmitted(deletions)
             except ValueError:
-                return  # an edit that came meanwhile has decided it; if not, the next comparison finds it again
+                return  # a newer edit has resolved it, or else the next comparison will find it again
             self._replace(replica, "divergences_repaired")
 
     def _begin(self, effect: Rebase, finish: Callable[[], None]) -> None:
@@ -103,20 +107,20 @@ class Upkeep:
         self._state.effects.append(effect)
 
     def rebased(self) -> None:
-        """What was asked for is durable."""
+        """Complete the operation whose checkpoint is now durable."""
         assert self._finish is not None
         finish, self._finish, self.busy = self._finish, None, False
         finish()
 
     def failed(self) -> None:
-        """None of it is."""
+        """Abandon the operation whose checkpoint could not be written."""
         self._finish, self.busy = None, False
         self._pull.silent = self._client.peer is not None
 
     def _replace(self, replica: Replica, counter: str) -> None:
-        """Stand on another replica from the moment on when it is durable."""
-        base = replica.base
-        assert base is not None
+        """Write another replica to disk, and switch to it once it is durable."""
+        checkpoint = replica.base
+        assert checkpoint is not None
         before = self._state.replica
 
         def finish() -> None:
@@ -129,42 +133,42 @@ class Upkeep:
             if counter == "snapshots_taken" and self._state.damaged:
                 self._mended()
 
-        self._begin(Rebase(encode_base(base), (), tuple(signed.raw for signed in replica.edits())), finish)
+        self._begin(Rebase(encode_base(checkpoint), (), tuple(signed.raw for signed in replica.edits())), finish)
 
-    # -- collecting ---------------------------------------------------------------------------------------------------
+    # -- compaction ---------------------------------------------------------------------------------------------------
 
     def stability(self) -> Stability:
-        """What all members have, and who is behind."""
+        """Return the stable clock and the members that lag behind this node."""
         state = self._state
         replica, own = state.replica, state.identity.name
-        departed = {actor: ending.by for actor, ending in replica.endings.items()}
+        departed = {actor: removal.by for actor, removal in replica.endings.items()}
         active = {member.name: member.actor for member in replica.registry.active if member.name != own}
         return state.clocks.stability(active, departed, replica.floor)
 
     def look(self, now_ms: int) -> None:
-        """Collect what is stable, if there is enough of it to be worth a transaction."""
+        """Compact the stable edits, if there are enough to justify a transaction."""
         if now_ms < self._look_due or self.busy or self._intake.in_flight or self._pull.silent or self._state.damaged:
             return
         self._look_due = now_ms + LOOK_EVERY_MS
         replica = self._state.replica
         edits, size = self._kept
-        few = len(replica) - edits < self._collect_edits and replica.log_bytes - size < limit("collect_bytes")
-        if few and len(replica) < limit("unstable_edits") // 10 and replica.log_bytes < limit("unstable_bytes") // 10:
+        little_growth = len(replica) - edits < self._collect_edits and replica.log_bytes - size < limit("collect_bytes")
+        if little_growth and len(replica) < limit("unstable_edits") // 10 and replica.log_bytes < limit("unstable_bytes") // 10:
             return
         stable = self.stability().floor
         if dict(stable) == dict(replica.floor):
             return
-        collection = replica.collect(stable)
-        if collection is None:
+        compaction = replica.collect(stable)
+        if compaction is None:
             return
 
         def finish() -> None:
-            replica.collected(collection)
+            replica.collected(compaction)
             self._kept = (len(replica), replica.log_bytes)
             self._state.counters["collections"] += 1
-            self._state.counters["edits_collected"] += len(collection.gone)
+            self._state.counters["edits_collected"] += len(compaction.gone)
 
-        self._begin(Rebase(encode_base(collection.base), collection.gone), finish)
+        self._begin(Rebase(encode_base(compaction.base), compaction.gone), finish)
 
     # -- catching up by a snapshot ------------------------------------------------------------------------------------
 
@@ -177,11 +181,11 @@ class Upkeep:
 
     @property
     def progress(self) -> tuple[int, int]:
-        """How many bytes of the snapshot are here, of how many."""
+        """The received and total size of the snapshot, in bytes."""
         return self._client.progress
 
     def check_floor(self, peer: Peer, now_ms: int) -> bool:
-        """Fetch a snapshot from the peer if edits that are lacking here may be gone from its log; whether that is so."""
+        """Return whether the peer may have compacted edits that are missing here. If so, fetch a snapshot from it."""
         if peer.floor is None or dominates(self._state.replica.fold.clock, peer.floor) or not self._believed(peer.floor, peer):
             return False
         if now_ms < peer.distrusted_until:
@@ -196,10 +200,10 @@ class Upkeep:
             self._state.send((peer.key,), self._client.start(peer.key, now_ms))
 
     def _believed(self, floor: Vector, source: Peer | None) -> bool:
-        """Whether another member confirms that so much may be collected: what is, all have, so its clock must cover it.
+        """Return whether another member confirms this stable clock. All members have the stable edits, so its clock must cover it.
 
-        Who is connected to nobody else, or is no member yet, has nobody to ask and little to lose. A node whose own guard says that it was
-        restored needs no other word for it that it is behind: all who could confirm it may have been restored too, or be gone.
+        No confirmation is needed if this node has no other peer or is not a member yet, as it has no one to ask and little to lose.
+        Nor is it needed if the watermark file shows a restore, because all other members may have been restored too, or be gone.
         """
         others = [p for p in self._mesh.open if p is not source and not p.contested]
         if not others or self._state.member is None or self._state.identity.restored:
@@ -207,23 +211,23 @@ class Upkeep:
         return any((clock := self._state.clocks.of(p.actor)) is not None and dominates(clock, floor) for p in others)
 
     def fetch(self, peer: Peer, fetch: Fetch, now_ms: int) -> None:
-        """A peer wants a piece of this node's snapshot."""
+        """Serve a chunk of this node's snapshot."""
         if not self._pull.silent and not peer.contested and not self._state.damaged:
             self._state.send((peer.key,), self._server.answer(peer.key, fetch, now_ms))
 
     def chunk(self, peer: Peer, chunk: Chunk, now_ms: int) -> None:
-        """A piece of a peer's snapshot."""
-        found = self._client.take(peer.key, chunk, now_ms)
-        if isinstance(found, bytes):
-            self._arrived = found
-            peer.distrusted_until = now_ms + DISTRUST_MS  # if this one is not taken, the next is not asked for at once
+        """Process a chunk of a peer's snapshot."""
+        result = self._client.take(peer.key, chunk, now_ms)
+        if isinstance(result, bytes):
+            self._arrived = result
+            peer.distrusted_until = now_ms + DISTRUST_MS  # delays the next request if this snapshot is rejected
             self.advance()
         else:
-            for fetch in found:
+            for fetch in result:
                 self._state.send((peer.key,), fetch)
 
     def tick(self, now_ms: int) -> None:
-        """Ask again for what did not come; give up a peer that is gone."""
+        """Drive the snapshot transfers, the recovery of damaged edits and compaction."""
         self._server.tick(now_ms)
         fetching = self._client.peer
         for key, fetch in self._client.tick(now_ms):
@@ -237,6 +241,7 @@ class Upkeep:
         self.look(now_ms)
 
     def _install(self, data: bytes) -> None:
+        """Verify a received snapshot, merge it with the local replica, and start writing the result."""
         state = self._state
         trusted = {member.actor: member.signing_key for member in state.identity.bootstrap}
         trusted.update(
@@ -248,36 +253,36 @@ class Upkeep:
         )
         try:
             snapshot: Snapshot = read_snapshot(data, state.replica.cluster_id, state.identity.verify, trusted)
-        except SnapshotError as fault:
+        except SnapshotError as error:
             state.counters["snapshots_refused"] += 1
-            state.alarm(SNAPSHOT_REFUSED, f"a snapshot that a peer sent is not taken: {fault}")
+            state.alarm(SNAPSHOT_REFUSED, f"a snapshot that a peer sent is not taken: {error}")
             return
         if not self._believed(snapshot.base.floor, None) or snapshot.base.lamport > sum(snapshot.base.clock.values()) + 1:
             state.counters["snapshots_refused"] += 1
             state.alarm(SNAPSHOT_REFUSED, "a snapshot that a peer sent leaves out more than any other member confirms")
             return
         if state.damaged and state.replica.behind(snapshot.base.clock):
-            return  # its sender was set back meanwhile
-        lacking = [dot for dot in state.damaged if not covers(snapshot.base.clock, dot)]
-        if any(covers(state.clocks.of(peer.actor) or {}, dot) for peer in self._mesh.peers.values() for dot in lacking):
-            return  # it was made for an earlier asker: what it lacks is not lost
+            return  # the sender has been rolled back in the meantime
+        missing = [dot for dot in state.damaged if not covers(snapshot.base.clock, dot)]
+        if any(covers(state.clocks.of(peer.actor) or {}, dot) for peer in self._mesh.peers.values() for dot in missing):
+            return  # the snapshot was made for an earlier request, and a peer has the edits that it lacks
         if dominates(state.replica.fold.clock, snapshot.base.clock) and not state.damaged:
-            return  # what it brings came otherwise meanwhile
-        absorbed = absorb(state.replica, snapshot, state.damaged)
-        if absorbed.dropped:
-            state.counters["edits_dropped"] += absorbed.dropped
-        if absorbed.late or self._goes_back(absorbed.replica):
+            return  # its edits have already arrived by other means
+        merged = absorb(state.replica, snapshot, state.damaged)
+        if merged.dropped:
+            state.counters["edits_dropped"] += merged.dropped
+        if merged.late or self._goes_back(merged.replica):
             self._authoring.renew()
-        self.late = self._again(absorbed.replica, absorbed.late)
-        self._replace(absorbed.replica, "snapshots_taken")
+        self.late = self._again(merged.replica, merged.late)
+        self._replace(merged.replica, "snapshots_taken")
 
     def _goes_back(self, replica: Replica) -> bool:
-        """Whether the actor that this node writes under would be given numbers anew."""
+        """Return whether switching to this replica would make the current actor reuse counters."""
         actor = self._authoring.actor
         return replica.fold.clock.get(actor, 0) < self._state.replica.fold.clock.get(actor, 0)
 
     def _again(self, replica: Replica, changes: Iterable[LateChange]) -> list[SignedEdit]:
-        """Write the late changes anew, on top of what the snapshot brought. The caller made sure that nobody has seen the actor."""
+        """Rewrite the late changes on top of the merged snapshot. The caller must have switched to an unused actor."""
         written: list[SignedEdit] = []
         for late in changes:
             covers = {key: [(d.actor, d.counter) for d in dots] for key, dots in late.covers.items()}
@@ -288,8 +293,8 @@ class Upkeep:
             for values, kind, lamport in steps:
                 try:
                     signed = self._authoring.seal(replica, values, late.wall, reason[:4096], kind, covers, lamport=lamport, person=person)
-                except EditError as fault:
-                    self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be written anew: {fault}")
+                except EditError as error:
+                    self._state.alarm(LATE_EDIT_LOST, f"an edit of this node could not be written anew: {error}")
                     break
                 if replica.is_void(signed):
                     self._state.alarm(LATE_EDIT_LOST, "an edit of this node is beyond the rights that it has now")
@@ -304,13 +309,13 @@ class Upkeep:
     # -- damage on this node's disk -----------------------------------------------------------------------------------
 
     def _find_damage(self) -> bool:
-        """Whether kept edits do not fit their signatures: then it is this node's copy that is wrong."""
-        self._state.damaged = found = frozenset(self._state.replica.damaged())
-        self._state.counters.update(["edits_damaged"] * len(found))
-        return bool(found)
+        """Verify the stored edits, and return whether any is damaged. If so, this node's copy is the wrong one."""
+        self._state.damaged = damaged = frozenset(self._state.replica.damaged())
+        self._state.counters.update(["edits_damaged"] * len(damaged))
+        return bool(damaged)
 
     def _check_for(self, name: str, now_ms: int) -> bool:
-        """Look for damage because this peer differs, unless it is too soon; whether any was found."""
+        """Check for damage because this peer has diverged, subject to backoff. Return whether any was found."""
         last, pause = self._vain_checks.get(name, (now_ms, 0))
         if self.busy or now_ms < max(self._check_due, last + pause):
             return False
@@ -320,16 +325,16 @@ class Upkeep:
             self._vain_checks.clear()
             return True
         self._vain_checks[name] = (now_ms, min(2 * pause or CHECK_PAUSE_MS, CHECK_PAUSE_MAX_MS))
-        self._vain_checks = {peer: vain for peer, vain in self._vain_checks.items() if now_ms - vain[0] < 2 * CHECK_PAUSE_MAX_MS}
+        self._vain_checks = {peer: check for peer, check in self._vain_checks.items() if now_ms - check[0] < 2 * CHECK_PAUSE_MAX_MS}
         return False
 
     def _mend(self, now_ms: int) -> None:
-        """Fetch the state of a peer that has the damaged edits; of any, once all have shown that none has them."""
+        """Fetch a snapshot from a peer that has all damaged edits, or, once all peers have reported, from one that has the most."""
         state = self._state
         clocks = [(p, clock) for p in self._mesh.open if (clock := state.clocks.of(p.actor)) and not state.replica.behind(clock)]
-        have = [(sum(covers(clock, dot) for dot in state.damaged), peer) for peer, clock in clocks]
-        most = max((count for count, _ in have), default=0) if self._mesh.all_met else len(state.damaged)
-        source = next((peer for count, peer in have if count == most and now_ms >= peer.distrusted_until), None)
+        coverage = [(sum(covers(clock, dot) for dot in state.damaged), peer) for peer, clock in clocks]
+        best = max((count for count, _ in coverage), default=0) if self._mesh.all_met else len(state.damaged)
+        source = next((peer for count, peer in coverage if count == best and now_ms >= peer.distrusted_until), None)
         if source is not None:
             self._begin_fetching(source, now_ms)
 
@@ -345,7 +350,7 @@ class Upkeep:
     # -- divergence ---------------------------------------------------------------------------------------------------
 
     def compare(self, peer: Peer, state_hash: bytes, now_ms: int) -> None:
-        """The peer has the same edits: it must have the same state."""
+        """Compare state hashes with a peer that has the same edits, and start a repair if they differ."""
         if self._agreed_clock != self._state.clocks.hash:
             self._agreed_clock = self._state.clocks.hash
             self._agreed.clear()
@@ -369,11 +374,11 @@ class Upkeep:
 
     @property
     def in_doubt(self) -> bool:
-        """Whether a peer has the same edits and another state, and none is known to have this node's, which may then be the wrong one."""
+        """Whether a peer has diverged and no other confirms this node's state, which may therefore be the wrong one."""
         return bool(self.diverged) and not self._agreed - self.diverged
 
     def _refold(self) -> bool:
-        """Work the state out anew from what is kept; whether it was wrong in memory."""
+        """Rebuild the state from the checkpoint and the log, and return whether the state in memory was wrong."""
         replica = self._state.replica
         fresh = replica.anew(replica.edits(), replica.base)
         if fresh.fold.state_hash == replica.fold.state_hash:
@@ -385,7 +390,7 @@ class Upkeep:
         return True
 
     def ranges(self, peer: Peer, ranges: Ranges, now_ms: int) -> None:
-        """The next step of finding out where two states differ."""
+        """Process a repair message, and act on the result."""
         step = self._repair.take(peer.key, ranges)
         for answer in step.send:
             self._state.send((peer.key,), answer)
@@ -399,7 +404,7 @@ class Upkeep:
             self.advance()
 
     def _show_own_edits(self, peer: Peer, keys: Iterable[str]) -> None:
-        """Send a peer its own edits of these keys: if it has others under their numbers, that proves to it that it runs twice."""
+        """Send a peer its own edits of these keys. If it has different edits with the same dots, that proves to it that it was cloned."""
         replica = self._state.replica
         dots = sorted({s.dot for key in keys for s in replica.fold.siblings(key)})[: limit("repair_ranges")]
         raws = [signed.raw for signed in map(replica.signed, dots) if signed is not None and signed.edit.owner == peer.actor]
@@ -407,7 +412,7 @@ class Upkeep:
             self._state.send((peer.key,), Delta(edits=portion))
 
     def agree(self, name: str) -> None:
-        """The peer has this node's state, or is no member any more."""
+        """Clear the divergence of a peer that now has the same state or is no longer a member."""
         self.diverged.discard(name)
         self._unchecked.discard(name)
         if not self.diverged:

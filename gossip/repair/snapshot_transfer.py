@@ -1,12 +1,13 @@
-"""Snapshots from one node to another: in chunks, resumable, at a bounded rate, a few at a time.
+"""Chunked, resumable and rate-limited transfer of snapshots between nodes.
 
-Theory of operation. An image is named by its content, so a server that was restarted, or made the image again from the same state, goes
-on where the client is; with any other state the chunk says a new name, and the client begins anew. The client asks and the server answers:
-nothing is sent unasked, each chunk is asked for again until it comes, and the whole is taken only if its checksum is right. So chunks may
-be lost, doubled and reordered. The server keeps an image for as long as its peer goes on asking; the client leaves a peer that makes no
-progress.
+A serialized snapshot (an *image*) is identified by its checksum. A server that restarted or rebuilt the image from the same state
+can therefore resume where the client left off. If the state has changed, the chunk carries a new ID and the client starts over.
 
-Times are integer milliseconds of one clock.
+The client drives the transfer with a sliding window of requests, and repeats each request until its chunk arrives. It accepts the
+result only if the checksum matches, so chunks may be lost, duplicated or reordered. The server retains an image while its peer
+keeps requesting chunks. The client abandons a peer that makes no progress.
+
+All times are integer milliseconds of one clock.
 """
 
 import hashlib
@@ -18,27 +19,27 @@ from gossip.wire.messages import Chunk, Fetch
 from store.limits import limit
 
 IDLE_MS = 15_000
-"""An image that nobody asks for goes, and so does, at the client, a peer that sends nothing new."""
+"""The server drops an image after this long without a request, and the client abandons a peer after this long without progress."""
 SERVE_MS = 120_000
-"""A peer that takes longer than this gives way if another one waits."""
+"""A transfer that takes longer than this can be evicted in favour of a waiting peer."""
 BUSY_MS = 1_000
 TOO_LARGE_MS = 60_000
 AGAIN_MS = 1_000
-"""How long a chunk may take before it is asked for again."""
+"""Timeout after which a chunk is requested again."""
 WINDOW = 4
-"""Chunks that are asked for ahead."""
+"""Maximum number of outstanding chunk requests."""
 RESTARTS = 8
-"""How often the image may become another one during one transfer."""
+"""How often the image may change during one transfer."""
 PATIENCE_MS = 30_000
-"""A transfer may take this long, and a second more for each chunk."""
+"""The base timeout of a transfer. One second is added for each chunk."""
 ID_BYTES = 16
 _BURST_PART = 4
-"""The part of a second's bytes that may leave at once."""
+"""A burst is limited to one n-th of the bytes allowed per second."""
 
 
 @dataclass(slots=True)
 class _Image:
-    """What one peer fetches."""
+    """The serialized snapshot that one peer is fetching."""
 
     checksum: bytes
     data: bytes
@@ -51,15 +52,15 @@ class _Image:
         return self.checksum[:ID_BYTES]
 
     def yields(self, now_ms: int) -> bool:
-        """Whether its peer has had it all once, or had time enough."""
+        """Return whether the image may be evicted, because it was sent completely or its time is up."""
         return self.sent >= len(self.data) or now_ms - self.begun_ms > SERVE_MS
 
 
 class BulkServer:
-    """Answers fetches. Invariant: never more images in memory than `snapshots_served`, one a peer."""
+    """Serves snapshot chunks. Invariant: at most `snapshots_served` images are in memory, and at most one per peer."""
 
     def __init__(self, make: Callable[[], bytes], counters: Counter[str]) -> None:
-        """`make` makes the image of the present state."""
+        """`make` serializes the current state."""
         self._make = make
         self._counters = counters
         self._images: dict[str, _Image] = {}
@@ -69,9 +70,9 @@ class BulkServer:
         self._too_large_until_ms: int | None = None
 
     def answer(self, peer_key: str, fetch: Fetch, now_ms: int) -> Chunk:
-        """The chunk that is asked for, the first one of another image if there is no such image (any more), or word of when to ask again.
+        """Return the requested chunk, the first chunk of another image if the ID is unknown, or a reply that says when to retry.
 
-        Whatever a peer asks, it costs no more than the rate allows: making an image counts as sending it.
+        Building an image is charged to the rate limit like sending it, so no sequence of requests can cost more than the limit allows.
         """
         self._refill(now_ms)
         image = self._images.get(peer_key) or self._begin(peer_key, now_ms)
@@ -88,7 +89,7 @@ class BulkServer:
         return Chunk(image.id, offset, len(image.data), image.checksum, data)
 
     def tick(self, now_ms: int) -> None:
-        """Forget the images that nobody asks for any more."""
+        """Drop idle images."""
         for peer in [peer for peer, image in self._images.items() if now_ms - image.used_ms >= IDLE_MS]:
             del self._images[peer]
 
@@ -121,9 +122,9 @@ class BulkServer:
 
 @dataclass(slots=True)
 class _Transfer:
-    """What has come from one peer so far.
+    """The state of a download from one peer.
 
-    Invariant: every chunk before `next` is in `chunks` or in `due`, which says when it is asked for again.
+    Invariant: every chunk before `next` is either in `chunks`, or in `due` with the time of its next retry.
     """
 
     peer: str
@@ -139,20 +140,20 @@ class _Transfer:
     former: set[bytes] = field(default_factory=set)
 
     def ask(self, now_ms: int) -> tuple[Fetch, ...]:
-        """Ask for the next chunks, up to the window."""
-        asked: list[int] = []
-        while len(self.due) + len(asked) < WINDOW and (self.next < self.total or not self.next):
-            asked.append(self.next)
+        """Request further chunks until the window is full."""
+        offsets: list[int] = []
+        while len(self.due) + len(offsets) < WINDOW and (self.next < self.total or not self.next):
+            offsets.append(self.next)
             self.next += limit("chunk_bytes")
-        return self.again(asked, now_ms)
+        return self.again(offsets, now_ms)
 
     def again(self, offsets: list[int], now_ms: int) -> tuple[Fetch, ...]:
-        """Ask for these chunks."""
+        """Request these chunks and schedule their retries."""
         self.due.update(dict.fromkeys(offsets, now_ms + AGAIN_MS))
         return tuple(Fetch(self.id, offset) for offset in offsets)
 
     def change(self, chunk: Chunk, now_ms: int) -> None:
-        """From now on it is this image."""
+        """Restart the download with the image that this chunk belongs to."""
         if self.id:
             self.former.add(self.id)
         else:
@@ -163,7 +164,7 @@ class _Transfer:
 
 
 class BulkClient:
-    """Fetches one snapshot at a time. A peer that answers wrongly, slowly or not at all is given up: `peer` is None then."""
+    """Fetches one snapshot at a time. If the peer is too slow or replies incorrectly, the transfer is abandoned and `peer` becomes None."""
 
     def __init__(self, counters: Counter[str]) -> None:
         self._counters = counters
@@ -171,16 +172,16 @@ class BulkClient:
 
     @property
     def peer(self) -> str | None:
-        """Whom the snapshot is fetched from; None if none is."""
+        """The key of the peer that the snapshot is being fetched from, or None."""
         return self._transfer.peer if self._transfer is not None else None
 
     @property
     def progress(self) -> tuple[int, int]:
-        """Bytes that are here, and bytes in all; zero as long as that is not known."""
+        """The received and total size in bytes. Both are zero until the size is known."""
         return (self._transfer.have, self._transfer.total) if self._transfer is not None else (0, 0)
 
     def start(self, peer_key: str, now_ms: int) -> Fetch:
-        """Begin to fetch from this peer, or go on if it is the one that is fetched from. What came from another is forgotten."""
+        """Start or resume fetching from this peer. A transfer from another peer is discarded."""
         transfer = self._transfer
         if transfer is None or transfer.peer != peer_key:
             transfer = self._transfer = _Transfer(peer_key, now_ms + PATIENCE_MS, now_ms)
@@ -188,7 +189,7 @@ class BulkClient:
         return transfer.again([min(transfer.due)], now_ms)[0]
 
     def take(self, peer_key: str, chunk: Chunk, now_ms: int) -> tuple[Fetch, ...] | bytes:
-        """Take a chunk; returns what to ask that peer for now, or the whole, once: its checksum is right, nothing else is known of it."""
+        """Process a chunk, and return the next requests or, once, the complete snapshot. Only its checksum has been verified."""
         transfer = self._transfer
         if transfer is None or transfer.peer != peer_key:
             return ()
@@ -218,7 +219,7 @@ class BulkClient:
         return whole
 
     def tick(self, now_ms: int) -> tuple[tuple[str, Fetch], ...]:
-        """Ask again for what did not come; give the peer up that sent nothing new for too long."""
+        """Retry overdue requests, and abandon a transfer that has stalled or timed out."""
         transfer = self._transfer
         if transfer is None:
             return ()
@@ -235,7 +236,7 @@ class BulkClient:
 
 
 def _sound(chunk: Chunk) -> bool:
-    """Whether it is a chunk of a snapshot that may be taken."""
+    """Return whether the chunk's ID, checksum, offset and sizes are well-formed and within the limits."""
     step = limit("chunk_bytes")
     return (
         len(chunk.id) == ID_BYTES

@@ -1,1 +1,1 @@
-"""Edits and health on their way."""
+"""Dissemination of edits and health: push, anti-entropy, causal delivery, commits and quotas."""

@@ -1,10 +1,11 @@
-"""Under which actor this node writes, so that no dot is ever used for two edits.
+"""Creation of local edits, and the choice of an actor that guarantees that no dot is used twice.
 
-An actor's counter must never be taken up again by a process that does not know how far it got: after a database or a whole machine was
-restored from an older copy, or in a clone of it. No local evidence can prove that, because all of it may have been restored together. So a
-node writes as its identity actor only while all other members vouch for it in this process's life: they listen to this process and know of
-no edit of that actor which is not here. Else, and from then on, it writes as a *session actor*, which this process has made and no other
-can know (see `store.replica.edits.session_actor`).
+A process must never continue an actor's counter unless it knows the last value used. It may not know that value in a clone, or
+after the database or the whole machine was restored. Local evidence proves nothing, because it may have been restored too.
+
+A node therefore writes as its identity actor only while all other members *vouch* for this incarnation: they accept this process's
+session, and know of no edit by that actor which is missing here. Otherwise it switches to a *session actor* and does not switch
+back. A session actor is created by this process, so no other process can have used it (see `store.replica.edits.session_actor`).
 """
 
 from collections import Counter
@@ -31,20 +32,20 @@ from store.replica.replica import Replica
 
 
 class Continuity(StrEnum):
-    """Whether this process certainly goes on where the last one of this node stopped."""
+    """Whether this process is proven to continue where the node's previous process stopped."""
 
     SURE = "sure"
-    """Every other member vouches for that."""
+    """Every other member vouches for this process."""
     UNPROVEN = "unproven"
-    """Not all have yet. Nothing is wrong: writes go under an actor of this process."""
+    """Some members have not vouched yet. This is harmless, because writes use a session actor."""
     RESTORED = "restored"
-    """This node was further on once: its database, or all of it, was brought back from an older copy."""
+    """The database or the whole machine was restored from an older copy."""
     CLONED = "cloned"
-    """Another process runs with the same keys, and the others listen to that one. This one writes nothing."""
+    """Another process runs with the same keys, and the peers accept that one. This process is read-only."""
 
 
 class Authoring:
-    """Makes this node's edits."""
+    """Creates and signs this node's edits."""
 
     def __init__(self, state: State, mesh: Mesh, intake: Intake) -> None:
         self.restored = state.identity.restored
@@ -53,16 +54,16 @@ class Authoring:
         self._intake = intake
         self._doubted = False
         self._nonce = b""
-        """What the session actor is made from; empty while this node writes as its identity actor."""
+        """The nonce that the session actor is derived from. Empty while this node writes as its identity actor."""
         identity = state.identity.actor
         former = {identity, *(s.edit.actor for s in state.replica.edits() if s.edit.owner == identity)}
         self._former = {actor: state.replica.fold.clock.get(actor, 0) + 1 for actor in former}
-        """The actors under which this node certainly wrote before, each with the number of an edit that may have left early."""
+        """The actors that this node is known to have used, each with the counter of an edit that may have been sent before its commit."""
         self._unheard = {member.actor for member in state.replica.registry.active} - {identity}
-        """Who may have taken such an edit, and has not vouched since."""
+        """The members that may have accepted such an edit and have not vouched since."""
 
     def continuity(self, *, caught_up: bool) -> Continuity:
-        """What is known now."""
+        """Return the continuity that the current evidence supports."""
         if self._mesh.cloned:
             return Continuity.CLONED
         if self.restored:
@@ -73,38 +74,38 @@ class Authoring:
         return Continuity.SURE if vouched else Continuity.UNPROVEN
 
     def note(self, key: str, hears: bytes, clock: Vector, now_ms: int) -> bool:
-        """A peer showed its clock, and to which session it listens; whether it has edits that this node has lost."""
+        """Update whether a peer vouches, from its clock and the session it accepts. Return whether it has edits that this node lost."""
         peer, state = self._mesh.peers[key], self._state
         self._mesh.heard_as(peer, hears, now_ms)
-        further = []
+        ahead = []
         if clock:
-            here, pending = state.replica.fold.clock, self._intake.own_pending
-            further = [actor for actor in (self.actor, *self._former) if clock.get(actor, 0) > here.get(actor, 0) + pending[actor]]
-        if hears or further:
-            peer.vouched = hears == state.identity.session and not further
+            own_clock, pending = state.replica.fold.clock, self._intake.own_pending
+            ahead = [actor for actor in (self.actor, *self._former) if clock.get(actor, 0) > own_clock.get(actor, 0) + pending[actor]]
+        if hears or ahead:
+            peer.vouched = hears == state.identity.session and not ahead
         if peer.vouched:
             self._unheard.discard(peer.actor)
-        return any(clock[actor] > self._former.get(actor, 0) for actor in further)
+        return any(clock[actor] > self._former.get(actor, 0) for actor in ahead)
 
     def gave_away(self, dot: Dot) -> None:
-        """The edit left early and was not committed: its number is spent, and who has it is not further on than this node ever was."""
+        """Abandon the actor of an edit that was sent early but not committed. A peer that has this edit is no evidence of a restore."""
         self._former[dot.actor] = dot.counter
         self.renew()
 
     @property
     def actor(self) -> Actor:
-        """Under which actor the next edit goes."""
+        """The actor of the next edit."""
         return self._actor(self._nonce)
 
     def _actor(self, nonce: bytes) -> Actor:
         return session_actor(self._state.identity.actor, nonce) if nonce else self._state.identity.actor
 
     def doubt(self) -> None:
-        """Something has happened after which even this process may not be what it was: its machine may have been set back while it ran."""
+        """Require new proof of continuity, because the machine may have been rolled back while this process was running."""
         self._doubted = True
 
     def was_restored(self, why: str) -> None:
-        """This node was further on once: `why` says by what that shows."""
+        """Record that this node was restored from an older copy. `why` describes the evidence."""
         self.doubt()
         if self.restored:
             return
@@ -113,35 +114,35 @@ class Authoring:
         self._state.alarm(RESTORED, f"{why}: its database is an older copy; it goes on under a new actor and fetches what it lacks")
 
     def renew(self) -> None:
-        """Never write under the present actor again."""
+        """Switch to a new session actor. The current actor is never used again."""
         self._nonce = self._state.random.randbytes(16)
         self._state.counters["session_actors"] += 1
 
     def refusal(self, event: LocalEdit, continuity: Continuity, behind: int = 0) -> tuple[str, str] | None:
-        """Why this edit cannot be made now, `behind` so many others: a stable code and one line."""
+        """Return the error code and message that reject this edit if `preceding` other edits come first, or None."""
         state = self._state
         registry, name = state.replica.registry, state.identity.name
-        found = registry.by_name.get(name)
+        member = registry.by_name.get(name)
         if state.damaged:
             return EDITS_DAMAGED, "edits are damaged on this node's disk: it is read-only until it has fetched them again"
-        if found is None and not founds(event.changes, state.replica):
+        if member is None and not founds(event.changes, state.replica):
             return JOINING, "this node has not received its own membership yet: try again shortly"
-        if found is not None and found.actor != state.identity.actor:
-            if any(end.deed.succession for end in state.replica.authors_copy().ended(state.identity.actor)):
+        if member is not None and member.actor != state.identity.actor:
+            if any(revocation.deed.succession for revocation in state.replica.authors_copy().ended(state.identity.actor)):
                 return STOPPING, "this node's keys were changed, and it does not use the new ones yet: try again"
             return NAME_TAKEN, f"another node holds the name {name!r}: this one is read-only"
-        if found is not None and found.state is MemberState.RETIRED:
+        if member is not None and member.state is MemberState.RETIRED:
             return RETIRED, "this node was retired from the cluster: it is read-only"
-        if found is not None and found.state is MemberState.LEFT:
+        if member is not None and member.state is MemberState.LEFT:
             return LEFT, "this node has left the cluster: it is read-only"
         if continuity is Continuity.CLONED:
             return CLONED, "another process runs with this node's keys, and the cluster listens to that one: this one is read-only"
         if self._intake.own_count + behind >= limit("pending_local_edits"):
             return "busy", "too many edits wait for the disk: try again"
         if state.replica.unknown_kinds and event.kind != RESOLVE and any(in_document(key) for key in event.changes):
-            # Its context would cover what it does not know: it would replace that unseen, and nobody would hear of a conflict.
+            # The edit's context would cover the unknown edits, so it would overwrite them without reporting a conflict.
             return CONFIG_BEHIND, "a newer version wrote edits that this one does not know: upgrade it, or write on a node that does"
-        allowed = share(found.role if found is not None else Role.ADMIN, event.kind, members_only=of_members(event.changes))
+        allowed = share(member.role if member is not None else Role.ADMIN, event.kind, members_only=of_members(event.changes))
         if crowded(state.replica, allowed) and self.actor not in state.replica.fold.clock:
             return "too-many-actors", f"{len(state.replica.fold.clock):,} actors have written to this cluster: no other can begin"
         if fill(state.replica) >= allowed:
@@ -149,17 +150,17 @@ class Authoring:
         return None
 
     def make(self, event: LocalEdit, continuity: Continuity) -> SignedEdit:
-        """The edit, on what is committed here and what waits for the disk. EditError beyond the limits of one."""
-        begins = self._begins(event, continuity)
+        """Create the edit on top of all committed and pending edits. Raises EditError if it exceeds the limits."""
+        needs_new_actor = self._begins(event, continuity)
         self._doubted = False
-        if begins:
+        if needs_new_actor:
             self.renew()
         return self._made(event, self._intake.own_pending, self._nonce)
 
     def tried(self, event: LocalEdit, continuity: Continuity, behind: int) -> SignedEdit:
-        """What `make` would make now, `behind` so many others; nothing changes here. EditError as there.
+        """Return what `create` would return after `preceding` other edits, without side effects. Raises EditError as `create` does.
 
-        An actor that would begin is a stand-in: the edit has the same size, and nobody may ever see it.
+        If a new actor is needed, a placeholder of the same size is used. The result must never be sent or stored.
         """
         nonce = bytes(ACTOR_BYTES) if self._begins(event, continuity) else self._nonce
         pending = self._intake.own_pending
@@ -167,7 +168,7 @@ class Authoring:
         return self._made(event, +pending, nonce)
 
     def _begins(self, event: LocalEdit, continuity: Continuity) -> bool:
-        """Whether the edit is the first under another actor."""
+        """Return whether this edit needs a new session actor."""
         unproven = (self._doubted or not self._nonce) and continuity is not Continuity.SURE
         unproven |= not self._nonce and bool(self._unheard)
         return unproven and not founds(event.changes, self._state.replica)
@@ -191,20 +192,21 @@ class Authoring:
         nonce: bytes | None = None,
         person: str = "",
     ) -> SignedEdit:
-        """A signed edit that follows all that the replica has, and this node's `pending` ones by actor. EditError beyond the limits.
+        """Sign an edit that causally follows the replica's edits and the `pending` local ones, which are counted by actor.
 
-        A given `lamport` number ranks it as if it had been made then. `nonce` is that of the actor, without one the present one's.
+        A nonzero `lamport` orders the edit as if it had been made at that logical time. `nonce` selects the actor and defaults to
+        the current one. Raises EditError if the edit exceeds the limits.
         """
         nonce = self._nonce if nonce is None else nonce
         fold, actor, waiting = replica.fold, self._actor(nonce), pending or {}
         context = dict(fold.clock)
-        for each, count in waiting.items():
-            context[each] = context.get(each, 0) + count
+        for pending_actor, count in waiting.items():
+            context[pending_actor] = context.get(pending_actor, 0) + count
         next_lamport = max(fold.lamport, self._intake.own_lamport if waiting else 0) + 1
         edit = Edit(
             actor=actor,
             counter=context.get(actor, 0) + 1,
-            context=dict(sorted(context.items())),  # one form of the same clock, whatever the order in which it was learnt
+            context=dict(sorted(context.items())),  # canonical order, so that equal clocks have equal encodings
             lamport=min(lamport, sum(context.values()) + 1) or next_lamport,
             author=self._state.identity.name,
             wall=wall,
@@ -220,5 +222,5 @@ class Authoring:
 
 
 def founds(changes: Mapping[str, Options | None], replica: Replica) -> bool:
-    """Whether these changes begin a cluster."""
+    """Return whether these changes create a new cluster."""
     return CLUSTER_KEY in changes and not replica.fold.clock

@@ -1,6 +1,7 @@
-"""Edits on their last step to the disk: a user's write is made and queued, batches are asked for one at a time, and answered.
+"""The commit pipeline: queueing local writes, committing one batch at a time, and reporting the results.
 
-Nothing of an edit is advertised, acknowledged or folded before its batch is durable: `done` does all of that, in this order.
+Edits that arrive while a batch is being written go into the next batch (group commit). An edit is not applied, advertised or
+acknowledged before its batch is durable. `on_committed` then does all three.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,11 +22,11 @@ from store.replica.edits import EditError, SignedEdit
 from store.replica.feature_level import KindIs
 
 SPARE_BYTES = 1024
-"""Of an edit, for longer numbers in its context, and for which part of a whole it is in its reason."""
+"""Bytes reserved in an edit for larger counters in its context, and for a part number in its reason."""
 
 
 class Commits:
-    """Who waits for which edit, and whether the disk takes any."""
+    """Tracks the pending write requests, and whether the disk is failing."""
 
     def __init__(self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy, authoring: Authoring) -> None:
         self._state = state
@@ -35,54 +36,54 @@ class Commits:
         self._authoring = authoring
         self.early = EarlyEdits(state, mesh, intake, pull)
         self.outcome_unknown = False
-        """An edit left early and its commit failed; the engine ends this when it has caught up."""
+        """Whether an edit was sent early and then failed to commit. The engine clears this once it has caught up."""
         self._requests: dict[bytes, int] = {}
-        """The requests that are not answered yet, by the edit that was made for each."""
+        """The pending request IDs, keyed by the edit that was created for each."""
         self._disk_failed = False
 
     def refusal(self, edits: Sequence[LocalEdit], continuity: Continuity) -> tuple[str, str] | None:
-        """Why not all of these edits would be made now, one behind the other: a stable code and one line. Nothing happens."""
-        for behind, event in enumerate(edits):
-            reason = self._authoring.refusal(event, continuity, behind)
-            made = reason or self._made(partial(self._authoring.tried, event, continuity, behind))
-            if not isinstance(made, SignedEdit):
-                return made
+        """Return the error code and message that would reject one of these consecutive edits, or None. Has no side effects."""
+        for preceding, event in enumerate(edits):
+            reason = self._authoring.refusal(event, continuity, preceding)
+            result = reason or self._made(partial(self._authoring.tried, event, continuity, preceding))
+            if not isinstance(result, SignedEdit):
+                return result
         return None
 
     def room(self, event: LocalEdit, continuity: Continuity) -> int:
-        """How many bytes of changes fit into an edit that has none yet; some are kept for what grows in the ones behind it."""
+        """Return how many bytes of changes can be added to an empty edit, less `EDIT_RESERVE_BYTES`."""
         try:
             return limit("edit_bytes") - len(self._authoring.tried(event, continuity, 0).raw) - SPARE_BYTES
-        except EditError:  # it is refused for that
+        except EditError:  # the write itself will report this error
             return limit("edit_bytes")
 
     def write(self, event: LocalEdit, continuity: Continuity) -> bool:
-        """Make the edit and queue it, or answer why not; whether it was queued."""
-        made = self._authoring.refusal(event, continuity) or self._made(partial(self._authoring.make, event, continuity))
-        if isinstance(made, SignedEdit):
-            self._requests[_request(made)] = event.request
-            self._intake.add_own(made)
+        """Create and queue the edit, or reject the request. Return whether the edit was queued."""
+        result = self._authoring.refusal(event, continuity) or self._made(partial(self._authoring.make, event, continuity))
+        if isinstance(result, SignedEdit):
+            self._requests[_request(result)] = event.request
+            self._intake.add_own(result)
             return True
         self._state.counters["writes_refused"] += 1
-        self._state.effects.append(Rejected(event.request, *made))
+        self._state.effects.append(Rejected(event.request, *result))
         return False
 
     def _made(self, make: Callable[[], SignedEdit]) -> SignedEdit | tuple[str, str]:
-        """The edit, or why nobody would take it."""
+        """Return the edit that `make` creates, or an error code and message if no node would accept it."""
         replica = self._state.replica
         try:
             signed = make()
-        except EditError as fault:
-            return "edit-too-large", str(fault)
+        except EditError as error:
+            return "edit-too-large", str(error)
         if replica.fold.clock and replica.is_void(signed):
             author = replica.author(signed)
             return "forbidden", f"this node's role{f', {author.role},' if author else ''} does not allow this change"
-        if not replica.proves(signed):  # members came or went since the votes were counted
+        if not replica.proves(signed):  # the membership changed since the votes were counted
             return "forbidden", "the votes in this edit are no majority of the present members"
         return signed
 
     def begin(self) -> bool:
-        """Ask for the next batch; False if there is none, or one is still on its way."""
+        """Start committing the next batch. Return False if there is none, or if a batch is still in flight."""
         batch, refused = self._intake.next_batch()
         if refused:
             self._state.counters["edits_refused"] += refused
@@ -92,14 +93,14 @@ class Commits:
         return bool(batch)
 
     def hurry(self, event: LocalEdit, continuity: Continuity, now_ms: int) -> None:
-        """Let the edit that was just written leave early, if it is the batch in flight and all is well."""
+        """Send the new edit before its commit finishes, if it is the whole batch in flight and doing so is safe."""
         batch = self._intake.in_flight
         alone = len(batch) == 1 and self._requests.get(_request(batch[0])) == event.request
         if alone and event.reserved and continuity is Continuity.SURE and not self._disk_failed:
             self.early.send(batch[0], now_ms)
 
     def done(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
-        """The batch is durable: fold it, push what is this node's own, answer its users. Returns the keys that it changed."""
+        """Apply a durable batch, push its local edits and acknowledge their requests. Return the changed keys."""
         state = self._state
         voided, joined = state.replica.voided, state.member is not None
         keys = state.replica.commit(*batch)
@@ -108,30 +109,30 @@ class Commits:
         self._pull.committed()
         if state.replica.voided > voided:
             self._note_void(batch)
-        fell = sorted({state.replica.signed_by(signed.edit) for signed in batch if signed.dot in state.replica.fallen})
-        if fell and joined:
-            state.alarm(ENDED_WRITES, f"edits came that {listed(fell, 5)} wrote without being a member: they change nothing")
+        revoked_authors = sorted({state.replica.signed_by(signed.edit) for signed in batch if signed.dot in state.replica.fallen})
+        if revoked_authors and joined:
+            state.alarm(ENDED_WRITES, f"edits came that {listed(revoked_authors, 5)} wrote without being a member: they change nothing")
         self._intake.landed()
         own = [signed for signed in batch if signed.edit.owner == state.identity.actor and _request(signed) in self._requests]
-        served = self.early.committed(batch, now_ms)
+        already_sent = self.early.committed(batch, now_ms)
         if own:
-            if not served.issuperset(self._mesh.peers):
-                self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in served])
+            if not already_sent.issuperset(self._mesh.peers):
+                self._pull.push((signed.raw for signed in own), [key for key in self._mesh.eager_keys() if key not in already_sent])
             self._pull.announce(own[-1].raw, now_ms)
         for signed in own:
             state.effects.append(Accepted(self._requests.pop(_request(signed)), signed.dot))
         return keys
 
     def failed(self, event: CommitFailed) -> None:
-        """Nothing of the batch is durable: it is lost, and so is what this node made on top of it."""
+        """Reject the requests of a failed batch, and those of the local edits that depend on it."""
         self._state.counters["commits_failed"] += 1
         if (sent := self.early.sent) is not None and event.batch[0] == sent and _request(sent) in self._requests:
             self.early.failed()
             self.outcome_unknown = True
             self._authoring.gave_away(sent.dot)
             self._pull.lost()
-            why = f"{event.why}; the outcome is unknown: other nodes were sent the edit, and if one has it, it counts"
-            self._state.effects.append(Rejected(self._requests.pop(_request(sent)), OUTCOME_UNKNOWN, why))
+            message = f"{event.why}; the outcome is unknown: other nodes were sent the edit, and if one has it, it counts"
+            self._state.effects.append(Rejected(self._requests.pop(_request(sent)), OUTCOME_UNKNOWN, message))
         if self._intake.lacks:
             self._pull.lost()
         for signed in (*event.batch, *self._intake.failed()):
@@ -141,32 +142,32 @@ class Commits:
         self.disk_fails(event.why)
 
     def disk_fails(self, why: str) -> None:
-        """A transaction failed, of edits or of a new base: an operator hears of the first one in a row."""
+        """Record a failed commit or checkpoint. Only the first of consecutive failures raises an alarm."""
         if not self._disk_failed:
             self._disk_failed = True
             self._state.alarm(STORAGE_FAILED, why)
 
     def disk_works(self) -> None:
-        """A transaction is durable."""
+        """Record a successful transaction."""
         self._disk_failed = False
 
     def _note_void(self, batch: tuple[SignedEdit, ...]) -> None:
-        """Of edits that change nothing in any version somebody has to know: an honest node writes none."""
+        """Raise alarms for edits that are void in every version, because a correct node never writes them."""
         state = self._state
         void = [signed for signed in batch if state.replica.is_void(signed) and signed.dot not in state.replica.fallen]
         impossible = [signed for signed in void if state.replica.kind(signed) is KindIs.IMPOSSIBLE]
-        beyond = sum(state.replica.kind(signed) is KindIs.KNOWN for signed in void)
-        if beyond:
-            state.counters["edits_void"] += beyond
+        unauthorized = sum(state.replica.kind(signed) is KindIs.KNOWN for signed in void)
+        if unauthorized:
+            state.counters["edits_void"] += unauthorized
             state.alarm(EDITS_VOID, "edits beyond their author's rights change nothing here")
         if impossible:
             state.counters["edits_impossible"] += len(impossible)
             author, kind = state.replica.author(impossible[0]), impossible[0].edit.kind
             name = author.name if author is not None else "a node"
-            what = f"{name} wrote an edit of the kind {kind!r}, which the cluster's level does not allow: it changes nothing"
-            state.alarm(EDITS_IMPOSSIBLE, what)
+            message = f"{name} wrote an edit of the kind {kind!r}, which the cluster's level does not allow: it changes nothing"
+            state.alarm(EDITS_IMPOSSIBLE, message)
 
 
 def _request(signed: SignedEdit) -> bytes:
-    """What a local edit is known by until it is committed."""
+    """Return the key that identifies a local edit until it is committed."""
     return b"%s:%d" % (signed.edit.actor, signed.edit.counter)

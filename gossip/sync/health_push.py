@@ -1,4 +1,9 @@
-"""Health on its way: this node's own to the others, the others' into what is shown, and in a large cluster on to further peers."""
+"""Health dissemination: pushing this node's changes, and merging the deltas of other nodes.
+
+A local change is pushed immediately, but at most once per `HEALTH_PUSH_INTERVAL_MS`. In a large cluster, receivers forward new
+content to a few random peers. A delta that does not fit the stored stream triggers anti-entropy. If a peer has a later version of
+this node's own stream, this node moves to a higher epoch, so that its new reports take precedence.
+"""
 
 from collections.abc import Callable
 
@@ -20,22 +25,22 @@ from store.limits import limit
 
 PUSH_GAP_MS = 500
 EPOCH_LEAP = 2**20
-"""How far beyond its own epoch a node follows what a peer has heard of it. More is not believed."""
+"""The largest epoch jump that a peer's report can cause. Larger claims are ignored."""
 MOVE_EVERY_MS = 5_000
-"""How often at most the epoch moves for what others claim."""
+"""Minimum interval between two epoch changes caused by peers' reports."""
 HAND_ON_TO = 3
-"""In a large cluster new content is handed on to so many peers; others see from the node's beats that it is there, and ask."""
+"""The number of peers that new content is forwarded to in a large cluster. The rest notice it in heartbeats and request it."""
 
 
 class Pulse:
-    """Health content. Invariant: nothing of this node's own is sent in an epoch that is not durable."""
+    """Pushes and merges health content. Invariant: local health is never sent in an epoch that is not durable."""
 
     def __init__(self, state: State, mesh: Mesh, pull: AntiEntropy, vitals: Vitals, passive: Callable[[], bool], now_ms: int) -> None:
-        """`passive()`: this node is a clone and says nothing of its own."""
+        """`passive()` returns whether this node is a clone, which must not send its own health."""
         self.observed_ms = now_ms
         """When this node's host was last observed."""
         self.waits = False
-        """Whether a change of this node's own waits for its turn to be pushed."""
+        """Whether a local change is waiting to be pushed."""
         self._state = state
         self._mesh = mesh
         self._pull = pull
@@ -47,35 +52,35 @@ class Pulse:
         self._moved_ms = -(10**9)
         self._equivocal: dict[str, Position] = {}
 
-    # -- this node's own ----------------------------------------------------------------------------------------------
+    # -- local health -------------------------------------------------------------------------------------------------
 
     def snapshot(self, event: LocalSnapshot, now_ms: int) -> None:
-        """This node's host was observed."""
+        """Update this node's stream from a new observation, and push any change."""
         self.observed_ms = now_ms
         state = self._state
         own = state.exchange.own
         before = own.cut
         own.clock_tag = state.clocks.tag
-        moved = own.report(event.cells, now_ms, self._fit)
+        changed = own.report(event.cells, now_ms, self._fit)
         if own.cut > before:
             state.alarm(HEALTH_CUT, f"this node's health is too large to be sent: without {own.cut.name.lower()}")
-        if moved:
+        if changed:
             state.publish(health=(state.identity.name,))
             self.waits = True
             self.tick(now_ms)
 
     def tick(self, now_ms: int) -> None:
-        """Push what waits, if its time has come."""
+        """Push the pending change if the rate limit allows."""
         if self.waits and now_ms - self._pushed_ms >= PUSH_GAP_MS and self.speaks:
             self._push(now_ms)
 
     @property
     def speaks(self) -> bool:
-        """Whether this node may say anything of its own: its epoch is durable, and it is no clone."""
+        """Whether this node may send its own health and heartbeats: its epoch is durable, and it is not a clone."""
         return self._epoch_asked <= self._state.identity.epoch and not self._passive()
 
     def _fit(self, cell: Cell) -> Cell:
-        """The cell, or the little of it that every peer takes."""
+        """Return the cell, without its detail if peers would otherwise reject it."""
         if is_plain(cell) and len(msgspec.msgpack.encode(cell)) <= limit("cell_bytes"):
             return cell
         self._state.counters["cells_oversized"] += 1
@@ -88,12 +93,12 @@ class Pulse:
             self._state.send(keys, Delta(health=(part,), push=True))
         self._pushed_ms, self._pushed_seq, self.waits = now_ms, own.head.seq, False
         self._vitals.pushed(now_ms)
-        self._pull.turns.moving = True  # what moves one node's health often moves others' too
+        self._pull.turns.moving = True  # the cause of a local change often affects other nodes too
 
     def follow_own(self, digest: Digest, now_ms: int) -> bool:
-        """A peer that has heard this node further on than it is has heard one of its former lives: its epoch must come after that.
+        """Request a higher epoch if the digest shows a later version of this node's stream, and return whether one was requested.
 
-        Returns whether it is so.
+        Such a version comes from a previous incarnation, which the new epoch must supersede.
         """
         state = self._state
         epoch = state.exchange.beyond_own(digest.health)
@@ -107,38 +112,38 @@ class Pulse:
         return True
 
     def begin(self, epoch: int, now_ms: int) -> None:
-        """That epoch is durable."""
+        """Start reporting in a new epoch, which is now durable."""
         self._state.exchange.own.begin(epoch, now_ms)
         self._pushed_seq, self.waits = 0, True
         self._state.publish(health=(self._state.identity.name,))
         self.tick(now_ms)
 
-    # -- the others' --------------------------------------------------------------------------------------------------
+    # -- remote health ------------------------------------------------------------------------------------------------
 
     def take(self, peer: Peer, delta: Delta, waited_ms: int, now_ms: int) -> None:
-        """Take the health and the beats in a delta, which may have waited for so long before this node saw it."""
+        """Merge the health and heartbeats in a delta. Their ages are increased by `queued_ms`, the time it may have spent queued."""
         if not delta.health and not delta.beats:
             return
         if waited_ms:
             health = tuple(replace(part, age_ms=part.age_ms + waited_ms) for part in delta.health)
             delta = replace(delta, health=health, beats={n: replace(b, age_ms=b.age_ms + waited_ms) for n, b in delta.beats.items()})
         self._pull.turns.moving |= bool(delta.health)
-        moved = {part.node: part.age_ms for part in delta.health if self._merge(peer, part, delta.push, now_ms)}
-        if moved:
-            self._state.publish(health=moved)
-            for node, age_ms in moved.items():
+        updated = {part.node: part.age_ms for part in delta.health if self._merge(peer, part, delta.push, now_ms)}
+        if updated:
+            self._state.publish(health=updated)
+            for node, age_ms in updated.items():
                 self._vitals.moved(node, age_ms, now_ms)
         if delta.beats:
-            lacking, forged = self._vitals.beats(peer, delta.beats, now_ms)
+            missing, forged = self._vitals.beats(peer, delta.beats, now_ms)
             if forged >= limit("forged_beats"):
                 self._mesh.misbehaved(peer, "messages_bad", f"{forged} beats with a wrong signature", now_ms)
-            elif lacking and peer.open:
-                self._pull.ask_for(peer, lacking, now_ms)
+            elif missing and peer.open:
+                self._pull.ask_for(peer, missing, now_ms)
 
     def _merge(self, peer: Peer, delta: HealthDelta, push: bool, now_ms: int) -> bool:
         state = self._state
-        held = state.exchange.streams.get(delta.node)
-        before = held.head if held is not None else None
+        stream = state.exchange.streams.get(delta.node)
+        before = stream.head if stream is not None else None
         result = state.exchange.take(delta, state.replica.registry, now_ms, peer.key)
         if result is Merge.TAKEN:
             self._pull.whole.discard(delta.node)

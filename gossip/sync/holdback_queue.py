@@ -1,4 +1,9 @@
-"""Edits on their way in: the causal hold-back, and the batches that go to the disk one at a time."""
+"""The holdback queue, which provides causal delivery of edits.
+
+Each edit carries the vector clock that it was created on. A received edit is held back until that context is committed or precedes
+the edit in the same batch. Ready edits are committed together with the local ones, one batch at a time. The queue is bounded.
+Dropping a received edit is safe, because anti-entropy fetches it again.
+"""
 
 import math
 from collections import Counter
@@ -18,26 +23,27 @@ _dot = attrgetter("dot")
 
 
 class _Held(NamedTuple):
-    """An edit in the hold-back and the key that signed it. None while its author is unknown here: then anybody may have made it."""
+    """A held-back edit and its verified signing key. The key is None while the author is unknown, so the edit may be forged."""
 
     signed: SignedEdit
     signer: bytes | None
 
 
 class Offered(NamedTuple):
-    """How many edits were none at all, or not made by whom they name; and those that are certainly their authors' and were new here."""
+    """The result of `HoldbackQueue.offer`: the number of malformed or forged edits, and the new edits with a verified signature."""
 
     bad: int
     news: tuple[SignedEdit, ...]
     twins: tuple[SignedEdit, ...] = ()
-    """Those under whose number their author signed another one, which is here."""
+    """Edits whose author also signed a different, committed edit with the same dot."""
 
 
 class Intake:
-    """What waits between the wire and the commit.
+    """The edits that are waiting to be committed.
 
-    Invariants: at most one batch is in flight; nothing that is in flight is also held; the hold-back keeps within its two limits. When it
-    is full, what waits for something that is not here makes room for what does not (the next digest asks for it again).
+    Invariants: at most one batch is in flight, no edit is both in flight and held back, and the queue stays within its count and
+    size limits. When the queue is full, edits with missing dependencies are dropped to make room. The next digest requests them
+    again.
     """
 
     def __init__(self, replica: Replica, counters: Counter[str]) -> None:
@@ -47,59 +53,59 @@ class Intake:
         self._held_bytes = 0
         self._own: list[SignedEdit] = []
         self._made: set[Dot] = set()
-        """What this process made of all that is not committed. Another process may write under the same identity."""
+        """The uncommitted edits that this process created. Another process may be writing under the same identity."""
         self.in_flight: tuple[SignedEdit, ...] = ()
 
     def rebase(self, replica: Replica) -> None:
-        """Go on with another replica; what was held back is asked for again if it is still missing."""
+        """Switch to another replica and drop all held-back edits. Those still missing will be requested again."""
         self._replica = replica
         self._held.clear()
         self._held_bytes = 0
 
     @property
     def held(self) -> tuple[Dot, ...]:
-        """The dots in the hold-back that are certainly their authors': nobody needs to send them again."""
-        return tuple(dot for dot, held in self._held.items() if held.signer is not None)
+        """The dots of the held-back edits with a verified signature, which peers need not send again."""
+        return tuple(dot for dot, entry in self._held.items() if entry.signer is not None)
 
     @property
     def edits(self) -> list[SignedEdit]:
-        """All that are held back, causes first."""
-        return [held.signed for held in self._in_order()]
+        """All held-back edits, in causal order."""
+        return [entry.signed for entry in self._in_order()]
 
     @property
     def waiting(self) -> bool:
-        """Whether anything waits for a commit or for what it depends on."""
+        """Whether any edit is waiting for a commit or for its dependencies."""
         return bool(self._held or self._own)
 
     @property
     def lacks(self) -> bool:
-        """Whether edits of others came and are not committed yet."""
+        """Whether any received edit is not committed yet."""
         return bool(self._held or (self.in_flight and not self._made.issuperset(map(_dot, self.in_flight))))
 
     @property
     def own_pending(self) -> Counter[Actor]:
-        """How many edits that this process made are not committed yet, by the actor that it wrote them as."""
+        """The number of uncommitted edits that this process created, by actor."""
         return Counter(dot.actor for dot in self._made)
 
     @property
     def own_count(self) -> int:
-        """The same in all."""
+        """The total number of uncommitted edits that this process created."""
         return len(self._made)
 
     @property
     def own_lamport(self) -> int:
-        """The greatest Lamport number among the edits that this process made and that are not committed yet; 0 if there are none."""
+        """The highest Lamport timestamp among the uncommitted edits that this process created, or 0 if there are none."""
         return max((s.edit.lamport for s in (*self.in_flight, *self._own) if s.dot in self._made), default=0)
 
     def has_of(self, owner: Actor) -> bool:
-        """Whether an edit of this member came and is not committed yet."""
+        """Return whether an edit by this member is held back or in flight."""
         return any(s.edit.owner == owner for s in self.in_flight) or any(h.signed.edit.owner == owner for h in self._held.values())
 
-    def offer(self, raws: Iterable[bytes], lets: Callable[[SignedEdit], bool] = lambda _: True) -> Offered:
-        """Take edits from a peer, of the new ones those that `lets` lets in now."""
-        bad, news, twins = 0, [], []
+    def offer(self, raws: Iterable[bytes], within_quota: Callable[[SignedEdit], bool] = lambda _: True) -> Offered:
+        """Queue edits from a peer. A new edit is only accepted if `within_quota` returns true for it."""
+        bad, accepted, conflicting = 0, [], []
         purged = False
-        flying = {s.dot for s in self.in_flight}
+        in_flight_dots = {s.dot for s in self.in_flight}
         for raw in raws:
             try:
                 signed = decode_edit(raw)
@@ -107,10 +113,10 @@ class Intake:
                 bad += 1
                 continue
             dot = signed.dot
-            present = self._held.get(dot)
+            queued = self._held.get(dot)
             if self._is_twin(signed):
-                twins.append(signed)
-            if dot in flying or self._replica.has(dot) or (present is not None and (present.signer or present.signed.raw == raw)):
+                conflicting.append(signed)
+            if dot in in_flight_dots or self._replica.has(dot) or (queued is not None and (queued.signer or queued.signed.raw == raw)):
                 continue
             if not self._room(raw) and not purged:
                 self.purge()
@@ -122,7 +128,7 @@ class Intake:
             if signer is None and self._replica.knows(signed.edit.owner):
                 bad += 1
                 continue
-            if not lets(signed):
+            if not within_quota(signed):
                 self._counters["edits_slowed"] += 1
                 continue
             if dot in self._held:
@@ -130,84 +136,84 @@ class Intake:
             self._held[dot] = _Held(signed, signer)
             self._held_bytes += len(raw)
             if signer is not None:
-                news.append(signed)
-        return Offered(bad, tuple(news), tuple(twins))
+                accepted.append(signed)
+        return Offered(bad, tuple(accepted), tuple(conflicting))
 
     def _is_twin(self, signed: SignedEdit) -> bool:
-        kept = self._replica.raw(signed.dot)
-        if kept is None or kept == signed.raw:
+        stored = self._replica.raw(signed.dot)
+        if stored is None or stored == signed.raw:
             return False
-        other = decode_edit(kept)
+        other = decode_edit(stored)
         return other.body != signed.body and None not in (self._replica.signer(signed), self._replica.signer(other))
 
-    def take_early(self, signed: SignedEdit, signer: bytes, lets: Callable[[SignedEdit], bool]) -> bool:
-        """Make the edit the batch in flight, if nothing at all speaks against that; whether it is."""
+    def take_early(self, signed: SignedEdit, signer: bytes, within_quota: Callable[[SignedEdit], bool]) -> bool:
+        """Make an early edit the batch in flight if it can be committed immediately, and return whether it was accepted."""
         if self.in_flight or self.waiting or fill(self._replica) >= 1:
             return False
-        if self._replica.admit(signed, signer=signer) is not Admission.READY or not lets(signed):
+        if self._replica.admit(signed, signer=signer) is not Admission.READY or not within_quota(signed):
             return False
         self.in_flight = (signed,)
         return True
 
     def add_own(self, signed: SignedEdit) -> None:
-        """Queue an edit that this node just made."""
+        """Queue an edit that this node has just created."""
         self._own.append(signed)
         self._made.add(signed.dot)
 
     def next_batch(self) -> tuple[tuple[SignedEdit, ...], int]:
-        """What to commit now, and how many edits were refused (see `Admission`). Empty while a batch is in flight."""
+        """Return the next batch to commit and the number of refused edits (see `Admission`). The batch is empty while one is in flight."""
         if self.in_flight or not self.waiting:
             return (), 0
         batch: list[SignedEdit] = list(self._own)
         self._own.clear()
         ahead = dict(self._replica.fold.clock)
-        renewed: set[Actor] = set()
+        newly_registered: set[Actor] = set()
         for signed in batch:
             ahead[signed.edit.actor] = signed.edit.counter
-            renewed.update(_let_in(signed.edit))
-        size, refused, moved = 0, 0, True
-        no_room = self._without_room()
-        while moved and self._held:
-            moved = False
+            newly_registered.update(_let_in(signed.edit))
+        size, refused, progressed = 0, 0, True
+        over_quota = self._without_room()
+        while progressed and self._held:
+            progressed = False
             for signed, signer in self._in_order():
-                if signed.dot in no_room:
+                if signed.dot in over_quota:
                     continue
-                if signed.edit.owner in renewed:
-                    continue  # what it may do can only be judged once its registration is committed
+                if signed.edit.owner in newly_registered:
+                    continue  # its permissions can only be validated once its author's registration is committed
                 verdict = self._replica.admit(signed, ahead, signer)
                 if verdict is Admission.WAIT or (verdict is Admission.READY and size > BATCH_BYTES):
                     continue
                 self._drop(signed.dot)
                 if verdict is Admission.READY:
                     ahead[signed.edit.actor] = signed.edit.counter
-                    renewed.update(_let_in(signed.edit))
+                    newly_registered.update(_let_in(signed.edit))
                     batch.append(signed)
                     size += len(signed.raw)
-                    moved = True
+                    progressed = True
                 elif verdict is Admission.REFUSED:
                     refused += 1
         self.in_flight = tuple(batch)
         return self.in_flight, refused
 
     def _without_room(self) -> set[Dot]:
-        """The held edits for which the log is too full. What an admin's edit of members has seen passes with it."""
+        """Return the held-back edits for which the log is too full. The dependencies of an admin's membership edit are exempt."""
         filled = fill(self._replica)
         if filled < 2:
             return set()
-        shares = {dot: share_of(self._replica, held.signed) for dot, held in self._held.items()}
+        quotas = {dot: share_of(self._replica, entry.signed) for dot, entry in self._held.items()}
         needed: dict[Actor, int] = {}
-        for dot, held in self._held.items():
-            if shares[dot] == math.inf and held.signer is not None:
-                needed = join(needed, held.signed.edit.context)
-        return {dot for dot, allowed in shares.items() if filled >= 2 * max(allowed, 1) and not covers(needed, dot)}
+        for dot, entry in self._held.items():
+            if quotas[dot] == math.inf and entry.signer is not None:
+                needed = join(needed, entry.signed.edit.context)
+        return {dot for dot, allowed in quotas.items() if filled >= 2 * max(allowed, 1) and not covers(needed, dot)}
 
     def landed(self) -> None:
-        """The batch in flight is durable."""
+        """Record that the batch in flight is durable."""
         self._made.difference_update(map(_dot, self.in_flight))
         self.in_flight = ()
 
     def failed(self) -> tuple[SignedEdit, ...]:
-        """The batch in flight is lost. So are this node's own edits behind it, which build on it: these are returned."""
+        """Discard the failed batch in flight. Also discard and return the queued local edits, which depend on it."""
         self.in_flight = ()
         lost, self._own = tuple(self._own), []
         self._made.clear()
@@ -220,17 +226,17 @@ class Intake:
         self._held_bytes -= len(self._held.pop(dot).signed.raw)
 
     def _in_order(self) -> list[_Held]:
-        """The held edits with causes before effects, so that one pass finds nearly all that can go."""
-        return sorted(self._held.values(), key=lambda held: held.signed.edit.lamport)
+        """Return the held-back edits in causal order, so that one pass finds nearly all that are ready."""
+        return sorted(self._held.values(), key=lambda entry: entry.signed.edit.lamport)
 
     def purge(self) -> None:
-        """Forget what waits for room in the log, or for something that is not here. Whoever has it all sends it again."""
+        """Drop the edits that are waiting for log space or for missing dependencies. A peer that has them all will resend them."""
         ahead = dict(self._replica.fold.clock)
         for signed in self.in_flight:
             ahead[signed.edit.actor] = signed.edit.counter
-        no_room = self._without_room()
+        over_quota = self._without_room()
         for signed, _ in self._in_order():
-            if dominates(ahead, signed.edit.context) and signed.dot not in no_room:
+            if dominates(ahead, signed.edit.context) and signed.dot not in over_quota:
                 ahead[signed.edit.actor] = max(ahead.get(signed.edit.actor, 0), signed.edit.counter)
             else:
                 self._drop(signed.dot)
@@ -238,5 +244,5 @@ class Intake:
 
 
 def _let_in(edit: Edit) -> set[Actor]:
-    """The actors that the edit may admit: its own only if it founds the cluster."""
+    """Return the actors that the edit may admit. This includes its own author only if the edit creates the cluster."""
     return {member.actor for member in registered(edit.changes) if member.actor != edit.owner or not edit.context}

@@ -1,17 +1,18 @@
-"""Which neighbours may have missed an edit that went round a large cluster.
+"""Lazy push to the ring neighbours that may have missed an edit in a large cluster.
 
-There everybody hands a new edit on to its neighbours on the ring, but for the one that it came from. So a neighbour that has it was heard
-with it, unless it had it from here. Who stays silent is told, a little later, which clock the edit led to, and asks if it lacks something.
+Every node forwards a new edit to its ring neighbours, except the one that it came from. A neighbour that got the edit elsewhere
+therefore sends it here, which serves as an acknowledgement. A neighbour that does not is sent the resulting clock a little later,
+and requests any edits that it is missing.
 """
 
 from collections.abc import Iterable
 
 TELL_MS = (250, 400)
-"""When after an edit was handed on a silent neighbour is told."""
+"""Delays after forwarding an edit at which a neighbour that has not echoed it is sent an announcement."""
 
 
 class Echoes:
-    """The neighbours that an edit went to and that were not heard with it. At most one edit is kept for each: the newest."""
+    """Tracks the neighbours that have not echoed a forwarded edit. Only the latest edit is tracked for each."""
 
     def __init__(self) -> None:
         self._silent: dict[str, tuple[bytes, tuple[int, ...]]] = {}
@@ -20,19 +21,19 @@ class Echoes:
         return bool(self._silent)
 
     def handed_on(self, raw: bytes, keys: Iterable[str], now_ms: int) -> None:
-        """This edit went to these neighbours."""
+        """Record that the edit was sent to these neighbours."""
         self._silent.update(dict.fromkeys(keys, (raw, tuple(now_ms + delay for delay in TELL_MS))))
 
     def heard(self, key: str, raws: Iterable[bytes]) -> None:
-        """A peer handed on these edits."""
-        if (silent := self._silent.get(key)) is not None and silent[0] in raws:
+        """Record that a peer forwarded these edits to this node."""
+        if (pending := self._silent.get(key)) is not None and pending[0] in raws:
             del self._silent[key]
 
     def due(self, now_ms: int) -> list[str]:
-        """Whom to tell now."""
-        found = [key for key, (_, times) in self._silent.items() if now_ms >= times[0]]
-        for key in found:
+        """Return the keys of the neighbours that are due for an announcement, and advance their schedules."""
+        keys = [key for key, (_, times) in self._silent.items() if now_ms >= times[0]]
+        for key in keys:
             raw, times = self._silent.pop(key)
             if later := tuple(due for due in times if due > now_ms):
                 self._silent[key] = (raw, later)
-        return found
+        return keys

@@ -1,7 +1,8 @@
-"""An edit that leaves while its author commits it, so that all disks flush at the same time (docs/protocol.md, "Early edits").
+"""Pipelined push: sending an edit while its author is still committing it, so that all disks flush in parallel.
 
-Until somebody has committed it, it is in nobody's clock, and nothing waits for it. So who takes it must stand where its author stood: with
-exactly its context, and a disk that is free. Anybody else declines, and gets it after the commit like any other edit.
+Until some node has committed an early edit, it is in no vector clock and nothing depends on it. A receiver must therefore be in the
+same position as the author: its clock must equal the edit's context, and its disk must be idle. Any other receiver declines, and
+gets the edit through the normal push after the commit. See "Early edits" in docs/protocol.md.
 """
 
 from collections import deque
@@ -18,37 +19,39 @@ from store.limits import limit
 from store.replica.edits import EditError, SignedEdit, decode_edit
 
 CALM_MS = 250
-"""So long after a commit no edit leaves early: peers may still be at that one, and would decline."""
+"""No edit is sent early for this long after a commit, because peers may still be committing that batch and would decline."""
 LIVES = 16
-"""Of each peer."""
+"""How many past sessions are remembered per peer."""
 
 
 def may_be_early(keys: Iterable[str]) -> bool:
-    """Whether nothing hangs on knowing that an edit of these keys was not made: not members, keys, the level, or logins to storages."""
+    """Return whether an edit of these keys can tolerate an unknown outcome. Members, node keys, the feature level and storage
+    logins cannot.
+    """
     return all(key.startswith(WWID_PREFIX) or key == DEFAULTS for key in keys)
 
 
 class EarlyEdits:
-    """Both sides of it."""
+    """Sends and receives early edits."""
 
     def __init__(self, state: State, mesh: Mesh, intake: Intake, pull: AntiEntropy) -> None:
         self.sent: SignedEdit | None = None
-        """The last edit that left early."""
+        """The last edit that was sent early."""
         self.handlers: Handlers = {Declined: self._declined}
         self._state = state
         self._mesh = mesh
         self._intake = intake
         self._pull = pull
         self._takers: set[str] = set()
-        """Who was sent it and has not declined."""
+        """The peers that were sent that edit and have not declined it."""
         self._calm_from = 0
         self._lives: dict[bytes, deque[bytes]] = {}
         """The sessions of each peer, in the order of their first hellos."""
 
-    # -- the author ---------------------------------------------------------------------------------------------------
+    # -- sending ------------------------------------------------------------------------------------------------------
 
     def send(self, signed: SignedEdit, now_ms: int) -> None:
-        """This node's edit has just gone to the disk, alone, and all members vouch for this node."""
+        """Send an edit early if it qualifies. The caller ensures that it is the whole batch in flight and that all members vouch."""
         large = len(signed.raw) > limit("message_bytes") // 2
         if now_ms < self._calm_from or large or self._pull.silent or not self._mesh.view.full_mesh or not may_be_early(signed.edit.changes):
             return
@@ -59,12 +62,12 @@ class EarlyEdits:
             self._state.send(peers, Early(signed.raw, tuple(peers.values())))
 
     def committed(self, batch: tuple[SignedEdit, ...], now_ms: int) -> set[str]:
-        """A batch is durable; returns the peers that need no push of it."""
+        """Record that a batch is durable, and return the peers that need no push of it."""
         self._calm_from = now_ms + CALM_MS
         return self._takers if batch[0] == self.sent else set()
 
     def failed(self) -> None:
-        """Its commit failed: who has it passes it on."""
+        """Forget the early edit after its commit failed. Any peer that accepted it will spread it."""
         self.sent, self._takers = None, set()
 
     def _declined(self, peer: Peer, declined: Declined, _: int) -> None:
@@ -73,17 +76,17 @@ class EarlyEdits:
             if self._state.replica.has(self.sent.dot):
                 self._pull.push((self.sent.raw,), (peer.key,))
 
-    # -- the others ---------------------------------------------------------------------------------------------------
+    # -- receiving ----------------------------------------------------------------------------------------------------
 
     def greeted(self, peer: Peer) -> None:
-        """A hello of the peer was taken."""
+        """Record the session of a peer whose hello was accepted."""
         if self._mesh.view.full_mesh:
-            lives = self._lives.setdefault(peer.actor, deque(maxlen=LIVES))
-            if peer.sessions.current not in lives:
-                lives.append(peer.sessions.current)
+            sessions = self._lives.setdefault(peer.actor, deque(maxlen=LIVES))
+            if peer.sessions.current not in sessions:
+                sessions.append(peer.sessions.current)
 
-    def take(self, peer: Peer, early: Early, lets: Callable[[SignedEdit], bool], now_ms: int) -> bool:
-        """Put the edit in flight if this node can stand in for its author, and `lets` lets it in; whether it did. It is never held back."""
+    def take(self, peer: Peer, early: Early, within_quota: Callable[[SignedEdit], bool], now_ms: int) -> bool:
+        """Put an early edit in flight if it qualifies and is within quota, and return whether it did. It is never held back."""
         try:
             signed = decode_edit(early.edit)
         except EditError:
@@ -92,14 +95,17 @@ class EarlyEdits:
         if signed is None or signer is None:
             self._mesh.misbehaved(peer, "messages_bad", "a damaged or forged early edit", now_ms)
             return False
-        fits = may_be_early(signed.edit.changes) and self._is_present(peer, early) and self._has_seen_all(signed)
-        return fits and self._intake.take_early(signed, signer, lets)
+        qualifies = may_be_early(signed.edit.changes) and self._is_present(peer, early) and self._has_seen_all(signed)
+        return qualifies and self._intake.take_early(signed, signer, within_quota)
 
     def _is_present(self, peer: Peer, early: Early) -> bool:
-        """Whether neither side has started anew since: this node may have vouched for a life that gives the number to another edit."""
-        lives = self._lives.get(peer.actor)
-        return lives is not None and lives[-1] == peer.sessions.current and self._state.identity.session in early.sessions
+        """Return whether neither side has restarted since the edit was sent.
+
+        Otherwise this node may have vouched for an incarnation that uses the same dot for another edit.
+        """
+        sessions = self._lives.get(peer.actor)
+        return sessions is not None and sessions[-1] == peer.sessions.current and self._state.identity.session in early.sessions
 
     def _has_seen_all(self, signed: SignedEdit) -> bool:
-        """Whether it has seen all that this node ever told of, and so whatever anybody may have collected."""
+        """Return whether the edit follows every edit that this node has advertised, and thus all that any node may have compacted."""
         return signed.edit.context == self._state.clocks.own

@@ -1,30 +1,30 @@
-"""How often a node asks again for edits that it missed, between its regular pulls.
+"""The backoff schedule for requesting missing edits between periodic pulls.
 
-Who learns that edits are lacking here asks for them at once. Question or answer may be lost, so somebody who has them is asked again: soon
-at first, then more rarely, and in the end by the regular pull alone, for what is lacking may be what nobody can send.
+A node requests missing edits as soon as it learns of them. The request or its reply may be lost, so it retries at growing
+intervals. In the end it relies on the periodic pull alone, because it may be that no peer can supply the edits.
 """
 
 AGAIN_MS = (100, 100, 100, 200, 200, 300, 500)
-"""How long after the last question each further one comes."""
+"""The delay before each retry, measured from the previous request."""
 
 
 class Missed:
-    """How many further questions there were since edits are lacking."""
+    """Counts the retries since edits were found to be missing."""
 
     def __init__(self) -> None:
         self._again = 0
 
     @property
     def goes_on(self) -> bool:
-        """Whether there is a further question."""
+        """Whether any retries remain."""
         return self._again < len(AGAIN_MS)
 
     def due(self, since_ms: int) -> bool:
-        """Whether to ask now, so long after the last question. If so, it counts."""
+        """Return whether a retry is due `since_ms` after the last request. If so, count it."""
         due = self.goes_on and since_ms >= AGAIN_MS[self._again]
         self._again += due
         return due
 
     def end(self) -> None:
-        """Nothing is lacking any more."""
+        """Reset the schedule once no edits are missing."""
         self._again = 0

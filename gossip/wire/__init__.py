@@ -1,1 +1,1 @@
-"""What goes between nodes, and the sockets that carry it."""
+"""The wire layer: message types, the codec, node keys and the ZeroMQ transport."""

@@ -1,4 +1,4 @@
-"""What names a peer on the wire, its endpoint and its CURVE public key, checked before any socket sees it."""
+"""Validation of peer endpoints and CURVE public keys, before they are passed to a socket."""
 
 import ipaddress
 import re
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from store.errors import UsageError
 
 ENDPOINT_MAX_CHARS = 280
-"""`tcp://`, a DNS name of 253 characters and a port: nothing valid is longer."""
+"""Upper bound for `tcp://`, a DNS name of 253 characters and a port."""
 
 _ENDPOINT = re.compile(r"tcp://(?:\[([0-9A-Fa-f:.]+(?:%[A-Za-z0-9_.-]+)?)\]|([A-Za-z0-9_.-]+|\*)):([0-9]{1,5})")
 _HOST_LABEL = re.compile(r"[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?")
@@ -19,7 +19,7 @@ _Z85 = {
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """A checked TCP endpoint. `host` is bare (no brackets); `*` stands for every local address."""
+    """A validated TCP endpoint. `host` has no brackets, and `*` means all local addresses."""
 
     host: str
     port: int
@@ -42,9 +42,9 @@ class Endpoint:
 
 
 def parse_endpoint(text: str, *, listening: bool = False) -> Endpoint:
-    """Read `tcp://HOST:PORT`; HOST is a name, an IPv4 address or a bracketed IPv6 address.
+    """Parse `tcp://HOST:PORT`, where HOST is a name, an IPv4 address or a bracketed IPv6 address.
 
-    A listening endpoint may also have `*` as host and 0 as port (any free one). Raises UsageError (`bad-endpoint`).
+    A listening endpoint may also have the host `*` and the port 0 (any free port). Raises UsageError (`bad-endpoint`).
     """
     match = _ENDPOINT.fullmatch(text) if len(text) <= ENDPOINT_MAX_CHARS else None
     if match is None:
@@ -65,7 +65,7 @@ def parse_endpoint(text: str, *, listening: bool = False) -> Endpoint:
 def _host_is_valid(endpoint: Endpoint) -> bool:
     if endpoint.is_numeric:
         return True
-    # All digits and dots, yet no address: a mistyped IPv4 address, never a name.
+    # A host of only digits and dots is a mistyped IPv4 address, not a name.
     if endpoint.is_ipv6 or not endpoint.host.strip("0123456789."):
         return False
     name = endpoint.host.removesuffix(".")
@@ -81,7 +81,7 @@ def _bad_endpoint(text: str) -> UsageError:
 
 
 def is_curve_key(text: str) -> bool:
-    """Whether `text` is a 32-byte key as Z85 (ZeroMQ RFC 32): 40 characters, each five within 32 bits."""
+    """Return whether `text` is a 32-byte key in Z85 (ZeroMQ RFC 32): 40 characters, where each group of five fits in 32 bits."""
     if len(text) != 40:
         return False
     for start in range(0, 40, 5):

@@ -1,9 +1,9 @@
-"""Messages to two frames and back.
+"""Encoding and decoding of messages as two frames, a header and a body.
 
-Frame 1 is nineteen bytes: magic `PMSH`, protocol major and minor, the message class, the length of frame 2 (big-endian, 32 bits), and the
-session of the sender: the beginning of its boot nonce, which tells one process's life from another's.
-Frame 2 is msgpack. Limits are checked before anything is unpacked: the size by class, then types, lengths and depth by the decoder
-itself.
+The header has 19 bytes: the magic `PMSH`, the major and minor protocol version, the message class, the body length (32 bits,
+big-endian) and the sender's session ID. The session ID is a prefix of the boot nonce and distinguishes incarnations.
+
+The body is msgpack. Its size is checked against the limit of its class before decoding. The decoder then enforces types, lengths and depth.
 """
 
 import struct
@@ -34,7 +34,7 @@ _shallow_delta = msgspec.msgpack.Decoder(Delta[SHALLOW])
 
 
 class BadMessage(ValueError):
-    """The frames are no message of this protocol, or one beyond its limits. `oversized` tells those apart for the counters."""
+    """The frames are malformed or exceed a limit. `oversized` distinguishes the two cases for the counters."""
 
     def __init__(self, text: str, *, oversized: bool = False) -> None:
         super().__init__(text)
@@ -42,11 +42,11 @@ class BadMessage(ValueError):
 
 
 class UnknownClass(ValueError):
-    """A well-formed header with a class that this version does not know: to be counted and ignored."""
+    """The header is well-formed, but this version does not know its message class. Such messages are counted and ignored."""
 
 
 def encode(message: Message, session: bytes = bytes(SESSION_BYTES)) -> Frames:
-    """The two frames of a message sent in this session. The caller keeps within the limits: BadMessage if not."""
+    """Encode a message sent in this session. Raises BadMessage if it exceeds the size limit."""
     body = _encoder.encode(message)
     kind = type(message)
     if len(body) > size_limit(kind):
@@ -55,7 +55,7 @@ def encode(message: Message, session: bytes = bytes(SESSION_BYTES)) -> Frames:
 
 
 def decode(header: bytes, body: bytes) -> Message:
-    """The message in two frames; BadMessage or UnknownClass for anything else. Never raises another exception, whatever the bytes."""
+    """Decode a message. Raises only BadMessage or UnknownClass, whatever the input."""
     if len(header) != HEADER_BYTES:
         raise BadMessage(f"a header of {len(header)} bytes")
     magic, major, _minor, number, length, _session = _HEADER.unpack(header)
@@ -72,13 +72,16 @@ def decode(header: bytes, body: bytes) -> Message:
         raise BadMessage(f"a {class_name(kind)} of {length:,} bytes", oversized=True)
     try:
         message: Message = _delta(body) if kind is Delta else _decoders[number].decode(body)
-    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as fault:
-        raise BadMessage(f"a damaged {class_name(kind)}: {one_line(fault)}") from None
+    except (msgspec.MsgspecError, RecursionError, UnicodeDecodeError) as error:
+        raise BadMessage(f"a damaged {class_name(kind)}: {one_line(error)}") from None
     return message
 
 
 def _delta(body: bytes) -> Delta:
-    """Cells of the usual depth are found plain while they are read; only others are walked."""
+    """Decode a delta, and check that its cells are plain data.
+
+    The shallow decoder validates cells of the usual depth while decoding, so only deeper ones need a separate traversal.
+    """
     try:
         delta: Delta = _shallow_delta.decode(body)
         plain = all([isfinite(entry.cell.observed_at) for part in delta.health for entry in part.cells])  # noqa: C419
@@ -91,24 +94,24 @@ def _delta(body: bytes) -> Delta:
 
 
 def session_of(header: bytes) -> bytes:
-    """The sender's session in a header that `decode` took."""
+    """Return the sender's session ID from a header that `decode_message` accepted."""
     return header[-SESSION_BYTES:]
 
 
 def size_limit(kind: type[Message]) -> int:
-    """The most bytes that the body of a class may have."""
+    """Return the maximum body size of a message class, in bytes."""
     return limit("bulk_message_bytes") if kind.BULK else limit("message_bytes")
 
 
 def portions(raws: Iterable[bytes], most: int) -> Iterator[tuple[bytes, ...]]:
-    """Edits, in their order, in as few messages as hold at most so many bytes of them each. One that is larger goes alone."""
-    portion: list[bytes] = []
+    """Group edits, in order, into as few batches of at most `max_bytes` as possible. A larger edit gets its own batch."""
+    batch: list[bytes] = []
     used = 0
     for raw in raws:
-        if portion and used + len(raw) > most:
-            yield tuple(portion)
-            portion, used = [], 0
-        portion.append(raw)
+        if batch and used + len(raw) > most:
+            yield tuple(batch)
+            batch, used = [], 0
+        batch.append(raw)
         used += len(raw)
-    if portion:
-        yield tuple(portion)
+    if batch:
+        yield tuple(batch)

@@ -1,7 +1,8 @@
-"""Ed25519 (RFC 8032): libsodium signs and takes the ordinary signatures, OpenSSL judges all others.
+"""Ed25519 signatures (RFC 8032), using libsodium with a fallback to OpenSSL for verification.
 
-All nodes must judge a signature alike, and the rule is OpenSSL's. libsodium is smaller and faster and checks the same equation, but also
-refuses points of small order and keys that are not written canonically. So its yes counts, and after its no OpenSSL is loaded and asked.
+All nodes must agree on whether a signature is valid, and OpenSSL's behaviour is the reference. libsodium is smaller and faster and
+checks the same equation, but it also rejects small-order points and non-canonical keys. A signature that libsodium accepts is
+therefore valid. OpenSSL is only loaded to decide the others.
 """
 
 import secrets
@@ -18,11 +19,13 @@ _PROBES = (
     "16b981d0b88cdf3ab9fa87190822fe4905b475efda3aec7c34abfa92c19320f4e863ce731c49db18e7a816702f57aca1a419134bd71cca27f9b0e00acc3c7b06",
     "b862409fb5c4c4123df2abf7462b88f041ad36dd6864ce872fd5472be363c5b1ed638a7ffd44c1e56ab5cb8f72366c2be994c23273f5194d61da33db57f24d10",
 )
-"""Signatures of no bytes that OpenSSL refuses: one holds only when multiplied by the cofactor, one has an S beyond the group's order."""
+"""Signatures of the empty message that OpenSSL rejects. The first only passes cofactored verification. The second has an S beyond
+the group order.
+"""
 
 
 class Signer:
-    """A key pair, made of its 32 secret bytes."""
+    """A key pair derived from a 32-byte secret."""
 
     def __init__(self, secret: bytes) -> None:
         self.secret = secret
@@ -30,16 +33,16 @@ class Signer:
 
     @classmethod
     def generate(cls) -> "Signer":
-        """Make a new pair from the operating system's random source."""
+        """Generate a key pair from the operating system's random source."""
         return cls(secrets.token_bytes(KEY_BYTES))
 
     def sign(self, data: bytes) -> bytes:
-        """The signature of `data`; always the same."""
+        """Return the deterministic signature of `data`."""
         return crypto_sign(data, self._pair)[:SIGNATURE_BYTES]
 
 
 def verify(public: bytes, data: bytes, signature: bytes) -> bool:
-    """Whether `signature` is `public`'s signature of `data`; any malformed argument is simply False."""
+    """Return whether `signature` is a valid signature of `data` by `public`. Malformed arguments give False."""
     if len(public) != KEY_BYTES or len(signature) != SIGNATURE_BYTES:
         return False
     return (_sodium_is_strict() and _sodium_takes(public, data, signature)) or _openssl_takes(public, data, signature)
@@ -47,7 +50,7 @@ def verify(public: bytes, data: bytes, signature: bytes) -> bool:
 
 @cache
 def _sodium_is_strict() -> bool:
-    """Whether this libsodium refuses what OpenSSL does: the RFC allows a laxer equation, and another version or build may use it."""
+    """Return whether this libsodium rejects what OpenSSL rejects. The RFC allows a laxer equation, which another build may use."""
     return not any(_sodium_takes(bytes.fromhex(_PROBE_KEY), b"", bytes.fromhex(probe)) for probe in _PROBES)
 
 

@@ -1,7 +1,7 @@
-"""Showing members the way to this node's new keys, with the old one: all that an old key is still used for.
+"""Announcement of this node's new keys over connections made with its old key, which has no other remaining use.
 
-Who was away during the change takes a connection with the old key only, and mostly hears of the new one from a third member. This is for
-when there is none that it can reach.
+A member that was down during the key rotation accepts only the old key. It usually learns the new one from a third member. This
+module covers the case in which it cannot reach any.
 """
 
 import asyncio
@@ -15,14 +15,14 @@ from store.replica.auth.members import Member
 
 
 async def deliver(old: NodeKeys, members: Iterable[Member], messages: Sequence[Frames], seconds: float) -> None:
-    """Connect to these members for so long, and send the messages to each that takes the connection. Nothing is received."""
+    """Connect to the members for `seconds`, and send the messages to each that accepts the connection. Nothing is received."""
 
-    def happened(event: TransportEvent) -> None:
+    def on_event(event: TransportEvent) -> None:
         for frames in messages if isinstance(event, PeerUp) else ():
             links[event.key].send(frames)
 
     context = make_context()
-    links = {member.curve_key: Link(context, old, member.curve_key, member.endpoint, happened) for member in members}
+    links = {member.curve_key: Link(context, old, member.curve_key, member.endpoint, on_event) for member in members}
     try:
         for link in links.values():
             link.open()

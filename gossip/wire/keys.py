@@ -1,7 +1,7 @@
-"""The secret keys of a node: made once, kept in files that nobody else can read, used to authenticate and to sign.
+"""A node's key pairs for authentication and signing, and the private files that store them.
 
-Three files in one directory, each a few lines of text: `mesh.key` and `join.key` (CURVE, Z85) and `signing.key` (Ed25519, hex). Each
-holds the public half beside the secret one, so that an administrator can read it off and a damaged file is noticed.
+One directory contains three short text files: `mesh.key` and `join.key` (CURVE, in Z85) and `signing.key` (Ed25519, in hex). Each
+file stores the public key next to the secret one, so that an administrator can read it and corruption is detected.
 """
 
 import hashlib
@@ -52,7 +52,7 @@ class NodeKeys:
 
     @classmethod
     def generate(cls) -> "NodeKeys":
-        """Make new keys from the operating system's random source."""
+        """Generate new keys from the operating system's random source."""
         mesh_public, mesh_secret = zmq.curve_keypair()
         join_public, join_secret = zmq.curve_keypair()
         signer = Signer.generate()
@@ -67,8 +67,10 @@ class NodeKeys:
 
     @classmethod
     def succeeding(cls, name: str, former: bytes) -> tuple["NodeKeys", bytes]:
-        """New keys for the member of this name and actor, and the proof that it holds the mesh key: see
-        `store.replica.auth.key_rotation`."""
+        """Generate the keys for a member's key rotation, and a proof of possession of the new mesh key.
+
+        `former` is the member's current actor. See `store.replica.auth.key_rotation`.
+        """
         prover = Signer.generate()
         secret = z85.encode(hashlib.sha512(prover.secret).digest()[:32])  # RFC 8032, 5.1.5
         keys = replace(cls.generate(), mesh_public=zmq.curve_public(secret).decode(), mesh_secret=secret.decode())
@@ -76,7 +78,7 @@ class NodeKeys:
         return keys, prover.public + prover.sign(claim)
 
     def files(self) -> dict[str, bytes]:
-        """What the three files hold, by name."""
+        """Return the contents of the three key files, by file name."""
         pairs = {
             MESH_FILE: (self.mesh_public, self.mesh_secret),
             JOIN_FILE: (self.join_public, self.join_secret),
@@ -85,10 +87,10 @@ class NodeKeys:
         return {name: _render(name, *pair) for name, pair in pairs.items()}
 
     def save(self, directory: Path) -> None:
-        """Write the three files (0600) into `directory` (0700), durable before return.
+        """Write the three files (0600) durably into `directory` (0700).
 
-        Raises UsageError (`keys-exist`) if any of them is there already, UnavailableError (`keys-not-written`) if the disk
-        refuses; in both cases nothing is left behind that was not there before.
+        Raises UsageError (`keys-exist`) if any of them exists, or UnavailableError (`keys-not-written`) if writing fails. In both
+        cases, the files written so far are removed.
         """
         written: list[Path] = []
         try:
@@ -142,7 +144,7 @@ class NodeKeys:
         return cls(mesh_public, mesh_secret, join_public, join_secret, signing_public, signing_secret)
 
     def sign(self, data: bytes) -> bytes:
-        """The Ed25519 signature of `data` (64 bytes; deterministic, RFC 8032)."""
+        """Return the 64-byte Ed25519 signature of `data`, which is deterministic (RFC 8032)."""
         return self._signer.sign(data)
 
 

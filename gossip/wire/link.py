@@ -1,11 +1,13 @@
-"""Our connection to one peer: its DEALER, what its monitor tells, and when it is made anew.
+"""The outgoing connection to one peer: a DEALER socket, its monitor and the reconnection logic.
 
-    connecting ──connected──> shaking hands ──succeeded──> up ──disconnected──> connecting   (the DEALER reconnects by itself)
+    connecting ──connected──> handshaking ──succeeded──> up ──disconnected──> connecting   (the DEALER reconnects automatically)
                                     └──refused, failed, or 5 s──> waiting ──0.2 → 5 s──> connecting   (with a new DEALER)
 
-A new DEALER is needed there because one that was refused once never tries again (libzmq 4.3.5), even when its key is allowed later; and
-a node that has just joined does meet peers that have not heard of it yet. A peer that is heard while there is no connection to it can be
-reached, so the next attempt need not wait: without that, one that was away is connected to as late as its own absence made the waits long.
+A DEALER that was refused once never retries (libzmq 4.3.5), even if its key is allowed later, so it must be replaced. This happens
+routinely when a node that has just joined contacts peers that do not know it yet.
+
+A message from a disconnected peer shows that the peer is reachable, so the next attempt skips the backoff. Otherwise a peer that
+returns after a long outage would have to wait for the longest delay.
 """
 
 import asyncio
@@ -25,17 +27,17 @@ logger = logging.getLogger(__name__)
 
 ZAP_DOMAIN = "pathmesh"
 SEND_BUFFER_MESSAGES = 16
-"""A DEALER's queue. Short: the engine above makes one digest of all that does not fit, and this queue cannot."""
+"""The length of a DEALER's queue. It is short because the engine can replace any backlog with one digest, and this queue cannot."""
 FAREWELL_MS = 500
 HANDSHAKE_SECONDS = 5.0
 CONNECT_TIMEOUT_MS = 5000
-"""Left to itself, TCP spaces its attempts up to a minute apart, so a healed partition would stay cut for as long."""
+"""Without this timeout, TCP retries up to a minute apart, and a healed partition would persist for that long."""
 RECONNECT_MS = 100
 RECONNECT_MAX_MS = 5000
 REMAKE_SECONDS = 0.2
 REMAKE_MAX_SECONDS = 5.0
 HURRY_SECONDS = 0.2
-"""An attempt has at least so long before one that is hurried replaces it; twice that each time, up to `REMAKE_MAX_SECONDS`."""
+"""Minimum age of an attempt before `retry_now` may replace it. Doubles each time, up to `REOPEN_MAX_SECONDS`."""
 
 _LINK_EVENTS = (
     zmq.EVENT_CONNECTED
@@ -46,12 +48,12 @@ _LINK_EVENTS = (
     | zmq.EVENT_HANDSHAKE_FAILED_NO_DETAIL
 )
 _FRAME_BYTES = limit("frame_bytes")
-# Plain numbers: enums are combined in Python, at each send.
+# Plain integers, because enum flags would be combined in Python on every send.
 _FIRST, _LAST = int(zmq.NOBLOCK | zmq.SNDMORE), int(zmq.NOBLOCK)
 
 
 def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
-    """The options that every mesh socket has, the listening one too."""
+    """Set the options common to all mesh sockets, including the listener."""
     socket.linger = 0
     socket.set(zmq.MAXMSGSIZE, _FRAME_BYTES + CURVE_OVERHEAD_BYTES)
     socket.set(zmq.HANDSHAKE_IVL, int(HANDSHAKE_SECONDS * 1000))
@@ -59,7 +61,7 @@ def set_mesh_options(socket: zmq.Socket[bytes]) -> None:
 
 
 class Link:
-    """Our connection to one peer: its DEALER, and when that is made anew."""
+    """The outgoing connection to one peer."""
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], keys: NodeKeys, key: str, endpoint: str, sink: Sink) -> None:
         self.endpoint = endpoint
@@ -81,7 +83,7 @@ class Link:
         self._patience = HURRY_SECONDS
 
     def open(self) -> None:
-        """Make the DEALER and connect it."""
+        """Create the DEALER and connect it."""
         self._timer = None
         self._opened = self._loop.time()
         try:
@@ -107,7 +109,7 @@ class Link:
             dealer.send(header, _FIRST)
             dealer.send(body, _LAST)
         except zmq.Again:
-            # libzmq looks at most once a millisecond whether room was made or the connection attached; asking for EVENTS looks now.
+            # libzmq checks for free space or a new connection at most once a millisecond. Reading EVENTS forces a check.
             if not int(dealer.getsockopt(zmq.EVENTS)) & zmq.POLLOUT:
                 return False
             try:
@@ -118,13 +120,13 @@ class Link:
         return True
 
     def remake(self) -> None:
-        """Connect anew, at once. The sink hears of the loss after the caller has returned, never from within its own call."""
+        """Reconnect immediately. `PeerDown` is reported after the caller has returned, so the sink is never re-entered."""
         self._drop()
-        self._loop.call_soon(self._tell_down)  # first: told after the new handshake, it would leave the peer down for good
+        self._loop.call_soon(self._tell_down)  # must precede the new handshake, or the peer would stay down permanently
         self.open()
 
     def hurry(self) -> None:
-        """The peer was heard: if there is no connection to it, try now."""
+        """Skip the backoff if there is no connection, because a message from the peer shows that it is reachable."""
         if self.up or self._shaking_hands or self._resolving is not None or self._loop.time() - self._opened < self._patience:
             return
         self._patience = min(self._patience * 2, REMAKE_MAX_SECONDS)
@@ -132,9 +134,9 @@ class Link:
         self.open()
 
     def close(self, *, last_words: bool = False) -> None:
-        """Silent: whoever removes a peer needs no telling. `last_words`: what was handed over may still leave, for a moment.
+        """Close the connection without reporting `PeerDown`.
 
-        That is how a member that is taken out of the cluster learns of it.
+        With `flush`, queued messages get a moment to be sent. That is how a member learns of its removal from the cluster.
         """
         self._drop(linger_ms=FAREWELL_MS if last_words else 0)
         self._told_down = True
@@ -147,7 +149,7 @@ class Link:
             self._retry()
             return
         self._attempts += 1
-        # The name may mean another address next time, so a failed connection comes back here instead of trying the old one for ever.
+        # The name may resolve differently next time, so a failed connection resolves it again instead of retrying the old address.
         self._connect(target, _LINK_EVENTS | zmq.EVENT_CLOSED)
 
     def _connect(self, target: Endpoint, events: int) -> None:
@@ -163,8 +165,8 @@ class Link:
         dealer.set(zmq.RECONNECT_IVL, RECONNECT_MS)
         dealer.set(zmq.RECONNECT_IVL_MAX, RECONNECT_MAX_MS)
         dealer.sndhwm = SEND_BUFFER_MESSAGES
-        # Nothing is ever read from it, so a peer that answers through it fills one slot and then only its own buffers. Its input then
-        # stays stopped for good, and what is stopped answers no ZMTP PING (see `set_dead_peer_options`).
+        # This socket is never read, so a peer that sends to it fills one slot and then only its own buffers. The input then stays
+        # stopped permanently, and a stopped input answers no ZMTP PING (see `set_dead_peer_options`).
         dealer.rcvhwm = 1
         self._dealer = dealer
         self._monitor = Monitor(dealer, events, self._on_event)

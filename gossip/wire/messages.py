@@ -1,9 +1,9 @@
-"""The messages between peers, as typed structures with their limits.
+"""The messages that peers exchange, as typed structs with their limits.
 
-Unknown fields are ignored and unknown classes counted and dropped, so that a newer node can talk to this one.
+For forward compatibility, unknown fields are ignored, and messages of unknown classes are counted and dropped.
 
-A new class is declared here, and taken by the part of the engine whose `handlers` name it. `python -m scripts.reference` writes it into
-docs/protocol.md, `python -m scripts.golden frames` makes its golden frames.
+To add a message class, declare it here and add it to the `handlers` of an engine component. Then run `python -m scripts.reference`
+to update docs/protocol.md, and `python -m scripts.golden frames` to create its golden frames.
 """
 
 from typing import Annotated, ClassVar, Generic
@@ -24,30 +24,29 @@ _Hash = Annotated[bytes, Meta(min_length=32, max_length=32)]
 _Key = Annotated[str, Meta(max_length=300)]
 _Tag = Annotated[bytes, Meta(min_length=4, max_length=4)]
 SESSION_BYTES = 8
-"""How much of the boot nonce names a process's life in every message."""
+"""Length of the session ID, the prefix of the boot nonce that identifies an incarnation in every message."""
 REPAIR_FAN = 16
-"""Into how many parts a range of keys is split, and how few keys are listed instead."""
+"""The number of parts that a key range is split into. A range with at most this many keys is listed instead."""
 
 
 class Message(msgspec.Struct, frozen=True):
-    """One class of messages. All that the protocol knows of it stands here; which part of the engine takes it, that part says.
+    """The base class of all messages.
 
-    The first sentence of its docstring, its fields and `ANSWER` are the row of the table in docs/protocol.md.
+    The first sentence of a subclass's docstring, its fields and its `ANSWER` form its row in the table in docs/protocol.md.
     """
 
     CLASS: ClassVar[int]
-    """The class byte of frame 1. A number is never used again for something else."""
+    """The class byte in the header. A number is never reused."""
     BULK: ClassVar[bool] = False
-    """Whether it may be as long as `bulk_message_bytes`; else `message_bytes` is the limit."""
+    """Whether the size limit is `bulk_message_bytes` instead of `message_bytes`."""
     ANSWER: ClassVar[str] = ""
-    """What it is answered by, and when."""
+    """A description of the reply, and of when it is sent."""
 
 
 class Hello(Message, frozen=True):
-    """The first message on every connection: who is here, and which protocol versions and features it speaks.
+    """The first message on every connection, with the sender's identity, protocol versions and features.
 
-    `ask` says that the sender has not had the receiver's hello, and wants one. `hears` is the session of the receiver that the sender
-    listens to; empty if none.
+    `ask` requests the receiver's hello. `hears` is the receiver's session that the sender accepts, or empty if there is none.
     """
 
     CLASS = 1
@@ -65,10 +64,10 @@ class Hello(Message, frozen=True):
 
 
 class Place(msgspec.Struct, frozen=True, array_like=True):
-    """How far the sender holds a stream: enough to tell who lacks what. Nothing is believed for it, so it needs no signature.
+    """The version of a health stream that the sender has. It only determines what to send, so it needs no signature.
 
-    `actor_tag` is the beginning of the stream's actor: another actor under the same name is another stream. `map_tag` is the beginning
-    of the hash of its content: by it a node finds out that others hold something else at its own position.
+    `actor_tag` is a prefix of the stream's actor, because another actor under the same name has a different stream. `map_tag` is a
+    prefix of the content hash, which lets a node detect that peers have different content at its own position.
     """
 
     actor_tag: _Tag
@@ -79,9 +78,9 @@ class Place(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Beat(msgspec.Struct, frozen=True, array_like=True):
-    """Where a stream stands, how many milliseconds its newest beat has lived, and its node's signature over that position and beat.
+    """A heartbeat: a stream's position, the heartbeat's age in milliseconds, and the node's signature.
 
-    The actor and the hash that were signed as well are not sent: only who holds the same content can take the beat.
+    The signature also covers the actor and the content hash, which are not sent. Only a node with the same content can verify it.
     """
 
     actor_tag: _Tag
@@ -94,15 +93,16 @@ class Beat(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Digest(Message, frozen=True, omit_defaults=True):
-    """What the sender has, so that the receiver can send what it lacks.
+    """A summary of the sender's state, so that the receiver can send the missing data.
 
-    `clock_hash` stands for the clock; the clock itself and the floor (what may be gone from the sender's log) are there only if `full`.
-    `health` holds streams of the sender. It wants what it lacks of those with names within `span` (inclusive; two empty names: all).
-    `held` are dots in the sender's hold-back, which need not be sent. `answer` marks a digest that was caused by one: it is served, and not
-    answered with a digest again. `whole` names streams of which the sender wants the whole map; `refused` those of which it does not want
-    what is at this epoch and seq. `hears` is the session of the receiver that the sender listens to. `behind`: the sender's log holds edits
-    of a kind that it does not know, or damaged ones, so its state may differ. `yours` is a clock that the receiver once showed, and that is
-    beyond the one that it shows now.
+    - `clock_hash` identifies the vector clock. `clock` and `floor` (the stable clock) are only present if `full` is set.
+    - `health` lists the sender's stream versions. It requests updates for the names within `span` (inclusive, all if both are empty).
+    - `held` lists the dots in the sender's holdback queue, which need not be sent.
+    - `answer` marks a reply to a digest. It is served, but triggers no further digest.
+    - `whole` lists the streams that the sender wants in full, and `refused` the stream positions that it does not want.
+    - `hears` is the receiver's session that the sender accepts.
+    - `behind` means that the sender has damaged edits or edits of an unknown kind, so its state may differ.
+    - `yours` is a clock that the receiver once reported and has since fallen behind.
     """
 
     CLASS = 2
@@ -126,10 +126,10 @@ class Digest(Message, frozen=True, omit_defaults=True):
 
 
 class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
-    """Edits (their own bytes, in causal order), health content, and newer beats of content that the receiver already has.
+    """Encoded edits in causal order, health content, and newer heartbeats for content that the receiver already has.
 
-    `ahead` is the sender's clock if it has further edits for this receiver, which asks again once these are committed; else empty.
-    `push` marks news, which a receiver in a large cluster hands on at its first receipt; what answers a digest is not handed on.
+    If the sender has further edits, `ahead` is its clock, and the receiver requests them after committing these. `push` marks
+    unsolicited data, which a receiver in a large cluster forwards on first receipt. Replies to digests are not forwarded.
     """
 
     CLASS = 3
@@ -144,7 +144,7 @@ class Delta(Message, Generic[Value], frozen=True, omit_defaults=True):
 
 
 class Ping(Message, frozen=True, array_like=True):
-    """Asks for a pong with the same nonce; with 0, for any sign of life."""
+    """Requests a pong with the same nonce, or any message if the nonce is 0."""
 
     CLASS = 4
     ANSWER = "PONG; not 0 within 50 ms after an own PING to the sender"
@@ -153,7 +153,7 @@ class Ping(Message, frozen=True, array_like=True):
 
 
 class Pong(Message, frozen=True, array_like=True):
-    """The answer to a ping."""
+    """The reply to a ping."""
 
     CLASS = 5
 
@@ -161,7 +161,7 @@ class Pong(Message, frozen=True, array_like=True):
 
 
 class Probe(Message, frozen=True, array_like=True):
-    """Asks the receiver to find out whether the member `target` lives."""
+    """Asks the receiver to check whether the member `target` is alive."""
 
     CLASS = 6
     ANSWER = "ALIVE, if the member answers"
@@ -170,7 +170,7 @@ class Probe(Message, frozen=True, array_like=True):
 
 
 class Alive(Message, frozen=True, array_like=True):
-    """The answer to a probe: `target` was heard `age_ms` ago by the sender itself."""
+    """The reply to a probe: the sender last received a message directly from `target` `age_ms` ago."""
 
     CLASS = 7
 
@@ -179,7 +179,7 @@ class Alive(Message, frozen=True, array_like=True):
 
 
 class Fetch(Message, frozen=True, array_like=True):
-    """Asks for a chunk of a snapshot: of the one named `id`, or, with an empty id, of a new one from its beginning."""
+    """Requests a chunk of the snapshot `id`, or the start of a new snapshot if `id` is empty."""
 
     CLASS = 8
     ANSWER = "CHUNK"
@@ -189,9 +189,9 @@ class Fetch(Message, frozen=True, array_like=True):
 
 
 class Chunk(Message, frozen=True, array_like=True):
-    """Bytes of the snapshot `id` from `offset` on; the whole of it has `total` bytes and the SHA-256 `checksum`.
+    """The data at `offset` in the snapshot `id`, which has `total` bytes and the SHA-256 `checksum`.
 
-    With `wait_ms` and no data: not now, ask for this offset again after so many milliseconds.
+    A chunk with `wait_ms` and no data tells the receiver to request this offset again after that many milliseconds.
     """
 
     CLASS = 9
@@ -206,7 +206,7 @@ class Chunk(Message, frozen=True, array_like=True):
 
 
 class KeyRange(msgspec.Struct, frozen=True, array_like=True):
-    """The live keys from `low` on and before `high` (empty: to the end): how many the sender has, and the hash of their siblings."""
+    """The count and hash of the sender's live keys from `low` up to but excluding `high`. An empty `high` means no upper bound."""
 
     low: _Key
     high: _Key
@@ -223,7 +223,7 @@ class ListedSibling(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ListedKey(msgspec.Struct, frozen=True, array_like=True):
-    """A live key, the hash of its siblings, and these, sorted by dot. `more`: there are more of them than are listed."""
+    """A live key, its hash and its siblings, sorted by dot. `more` is set if the list is truncated."""
 
     key: _Key
     hash: _Hash
@@ -232,7 +232,7 @@ class ListedKey(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RangePart(msgspec.Struct, frozen=True, array_like=True):
-    """The answer to the asked range with this index: nothing where it is equal, else either a finer split of it, or all keys in it."""
+    """The reply for the requested range at `index`. Unless the range is equal, it contains either subranges or all keys in the range."""
 
     index: _Count
     equal: bool
@@ -249,11 +249,15 @@ class KeyDot(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Ranges(Message, frozen=True, omit_defaults=True):
-    """One question or `answer` of a repair: where do two states differ that come from the same edits?
+    """A request or an `answer` in a divergence repair, which finds where two states with the same edits differ.
 
-    `number` is the asker's number of the question, `clock` the hash of the sender's clock. A question names ranges (`ask`, answered by
-    `parts`), or siblings that only the asker has (`absent`, answered by those that the answerer may have collected), or dots (`want`,
-    answered by their `edits`). Of what does not fit into the answer the question is asked again.
+    `number` identifies the request, and `clock` is the hash of the sender's clock. A request contains one of:
+
+    - `ask`: key ranges, answered by `parts`.
+    - `absent`: siblings that only the requester has, answered by those that the responder may have compacted.
+    - `want`: dots, answered by their `edits`.
+
+    Items that do not fit in the reply are requested again.
     """
 
     CLASS = 10
@@ -271,9 +275,9 @@ class Ranges(Message, frozen=True, omit_defaults=True):
 
 
 class Moved(Message, frozen=True, array_like=True):
-    """The sender is reached at another `endpoint` than its registration says; as an `answer`, that the receiver is reached there.
+    """Announces that the sender has a new `endpoint`, or, as an `answer`, confirms that the receiver is reachable there.
 
-    `signature` is the moved member's, over cluster, boot nonce and endpoint.
+    The member that moved signs the cluster ID, its boot nonce and the endpoint.
     """
 
     CLASS = 11
@@ -285,7 +289,7 @@ class Moved(Message, frozen=True, array_like=True):
 
 
 class Early(Message, frozen=True, array_like=True):
-    """An `edit` of the sender that is still on its way to the sender's disk, for the receivers in these `sessions`."""
+    """An `edit` that the sender is still committing, addressed to the receivers with these `sessions`."""
 
     CLASS = 12
     ANSWER = "DECLINED, if it is not committed at once"
@@ -295,7 +299,7 @@ class Early(Message, frozen=True, array_like=True):
 
 
 class Declined(Message, frozen=True, array_like=True):
-    """The receiver's early edit with this `signature` was not taken."""
+    """Reports that the receiver's early edit with this `signature` was not accepted."""
 
     CLASS = 13
     ANSWER = "a DELTA, once the edit is committed"
@@ -304,11 +308,11 @@ class Declined(Message, frozen=True, array_like=True):
 
 
 TYPES: dict[int, type[Message]] = {kind.CLASS: kind for kind in Message.__subclasses__()}
-"""All of them, by the number of their class."""
+"""All message classes, by class number."""
 
 
 def class_name(kind: type[Message]) -> str:
-    """What a class of messages is called where people read of it."""
+    """Return the name of a message class as it appears in logs and documentation."""
     return kind.__name__.upper()
 
 

@@ -1,8 +1,9 @@
-"""The guard of the socket that members share: whoever takes too much of it loses connections, and nobody else.
+"""Resource limits for the shared mesh listener, enforced so that only the peer that exceeds them loses connections.
 
-libzmq tells a handshake's key and address, but not its connection. So each handshake that is let in gets a ticket, which is noted at all
-connections that wait for an answer at that address. One that then gets READY, and whose tickets are all of one key, is that key's.
-Every message names its ticket, which decides the rest, and tells a closed connection from the next one with its descriptor.
+libzmq reports the key and address of a handshake, but not its connection. Each admitted handshake therefore gets a *ticket*, which
+is recorded on all connections from that address that are awaiting a reply. A connection that is then sent READY, and whose tickets
+all have one key, belongs to that key. Every message carries its ticket. That resolves the remaining cases, and distinguishes a
+closed connection from a new one with the same descriptor.
 """
 
 import asyncio
@@ -21,13 +22,13 @@ from gossip.wire.sockets import CONNECTION_EVENTS, GUARD_INTERVAL_SECONDS, Monit
 from store.limits import limit
 
 QUIET_BYTES = 16 * 1024
-"""A connection with more unread than this is looked at again and again, any other only when the kernel tells that something came."""
+"""A connection with more unread bytes than this is polled. Others are only checked when the kernel reports incoming data."""
 PROMPT_LOOKS = 16
-"""So many arrivals in one interval are looked at at once: that costs less than waking up for them later."""
+"""This many arrivals per interval are checked immediately, which is cheaper than a later wakeup."""
 SWEEP_SECONDS = 5.0
-"""All are looked at so often: the kernel may not tell of one whose send buffer is full, of answers to ZMTP PINGs."""
+"""Interval for checking all connections. The kernel may not report one whose send buffer is full of replies to ZMTP PINGs."""
 SPARE_TURNS = 256
-"""libzmq reads connections in turn, but notices only every 100 frames that one has something again."""
+"""Allowance in messages for libzmq's fair queueing, which notices new data on a connection only every 100 frames."""
 
 _KEY_LETTERS = 40
 _UNTIL_HELLO_BYTES = 64 + 202  # a client's greeting and HELLO (ZeroMQ RFC 23, 26)
@@ -36,26 +37,26 @@ _UNTIL_READY_BYTES = 64 + 170 + 32  # a server's greeting, WELCOME and the short
 
 @dataclass(slots=True, eq=False)
 class Connection:
-    """An accepted connection, until it is closed and nothing of it waits any more."""
+    """An accepted connection, tracked until it is closed and none of its messages are queued."""
 
     descriptor: int
     address: str = ""
     key: str = ""
-    """Whose it is; empty while that is not certain."""
+    """The peer's key, or empty until it is known for certain."""
     tickets: set[str] = field(default_factory=set)
-    """The handshakes that may be its own."""
+    """The tickets of the handshakes that may belong to this connection."""
     kept: socket.socket | None = None
-    """A descriptor of our own, from its handshake on: libzmq closes its one before anybody could ask how much came."""
+    """A duplicate descriptor, held from the handshake on, because libzmq closes its own before the byte count can be read."""
     received: int = 0
-    """Bytes that had come through it at the last look."""
+    """Bytes received as of the last check."""
     taken: int = 0
-    """Bytes of the messages that were read from it."""
+    """Bytes of the messages that were read from this connection."""
     turn: int = 0
-    """How many messages had been read, of all, when it was last read or when it ended."""
+    """The listener's total message count when this connection was last read or was closed."""
     passed: bool = False
     shut: bool = False
     forfeited: bool = False
-    """Its messages are to be thrown away: shutting alone frees none of them."""
+    """Whether its queued messages must be discarded. Shutting down the connection does not free them."""
 
     @property
     def unread(self) -> int:
@@ -63,11 +64,14 @@ class Connection:
 
 
 class MeshGuard:
-    """Bounds the connections of a listening socket, and what is unread of them: in the kernel, in libzmq's queue, in endless messages.
+    """Limits a listener's connections and their unread data, whether in the kernel, in libzmq's queue or in unfinished messages.
 
-    A key has `key_connections`; a further one shuts its oldest, which may be dead without anybody knowing. Beyond `most()`, the oldest
-    goes that is nobody's. Beyond `all_unread_bytes`, of open and closed ones, the key with the most forfeits its fullest; all that are
-    nobody's count as one key there. `on_shut` is called for each, `on_left` when the socket is to be read for what a closed one left.
+    - A key may have `key_connections` connections. A further one shuts down its oldest, which may have died unnoticed.
+    - Beyond `max_connections()`, the oldest unidentified connection is shut down.
+    - Beyond `all_unread_bytes` in open and closed connections, the key with the most unread data forfeits its fullest connection.
+      All unidentified connections count as one key.
+
+    `on_shut` is called for each of these. `on_closed` is called when the socket should be read to drain a closed connection.
     """
 
     def __init__(
@@ -79,9 +83,9 @@ class MeshGuard:
         self._on_left = on_left
         self._loop = asyncio.get_running_loop()
         self._open: dict[int, Connection] = {}
-        """By libzmq's descriptor, the oldest first."""
+        """Open connections by libzmq's descriptor, oldest first."""
         self._left: list[Connection] = []
-        """Closed ones of which messages may wait."""
+        """Closed connections that may still have queued messages."""
         self._by_ticket: dict[str, Connection] = {}
         self._numbers = itertools.count()
         self._turn = 0
@@ -99,34 +103,34 @@ class MeshGuard:
         return len(self._open)
 
     def admit(self, key: str, address: str) -> str | None:
-        """The ticket for a member's handshake; None while too much waits of its earlier connections."""
+        """Return a ticket for a member's handshake, or None while its earlier connections have too much queued."""
         self._monitor.read_all()
-        earlier = [each for each in self._left if each.key == key]
-        if len(earlier) > limit("key_connections") or any(each.forfeited for each in earlier):
+        earlier = [conn for conn in self._left if conn.key == key]
+        if len(earlier) > limit("key_connections") or any(conn.forfeited for conn in earlier):
             self._on_shut()
             return None
         ticket, address = f"{key}{next(self._numbers)}", address.partition("%")[0]
-        for each in [each for each in self._open.values() if each.address == address and not each.passed]:
-            self._measure(each)
-            if not each.passed and not 0 < each.received <= _UNTIL_HELLO_BYTES:
-                self._note(each, ticket)
+        for conn in [conn for conn in self._open.values() if conn.address == address and not conn.passed]:
+            self._measure(conn)
+            if not conn.passed and not 0 < conn.received <= _UNTIL_HELLO_BYTES:
+                self._note(conn, ticket)
         self._look_later()
         return ticket
 
     def source(self, frame: zmq.Frame) -> Connection:
-        """The connection that a message came through; to be asked once for each. The reader adds to its `taken`."""
+        """Return the connection that a message arrived on. Call this once per message, and add its size to `read_bytes`."""
         ticket = str(frame.get("User-Id"))
         connection = self._by_ticket.get(ticket) or self._first_heard(ticket, int(frame.get(zmq.SRCFD)))
         connection.turn = self._turn = self._turn + 1
         return connection
 
     def drained(self) -> None:
-        """The socket has no message, so closed connections have none either."""
+        """Forget all closed connections, because the socket has no more queued messages."""
         while self._left:
             self._forget(self._left.pop())
 
     def shut(self, connection: Connection) -> bool:
-        """End the connection; whether it was open. It stays in the table until libzmq reports its end."""
+        """Shut down the connection, and return whether it was open. It stays in the table until libzmq reports that it is closed."""
         was_shut, connection.shut = connection.shut, True
         return not was_shut and shut_connection(connection.kept.fileno() if connection.kept else connection.descriptor, self._port)
 
@@ -137,11 +141,11 @@ class MeshGuard:
         self._loop.remove_reader(self._arrivals.fileno())
         self._arrivals.close()
         self._monitor.close()
-        for each in self._open.values():
-            if each.kept is not None:
-                each.kept.close()
+        for connection in self._open.values():
+            if connection.kept is not None:
+                connection.kept.close()
 
-    # -- which there are, and whose -----------------------------------------------------------------------------------
+    # -- tracking connections and their keys --------------------------------------------------------------------------
 
     def _on_event(self, event: int, descriptor: int) -> None:
         if (ended := self._open.pop(descriptor, None)) is not None:
@@ -152,11 +156,11 @@ class MeshGuard:
         try:
             with borrowed(descriptor, self._port) as accepted, suppress(FileExistsError):
                 connection.address = accepted.getpeername()[0].partition("%")[0]
-                # epoll forgets an arrival that libzmq has read meanwhile, unless the socket is ready otherwise: hence EPOLLOUT.
+                # epoll drops an arrival that libzmq has already read, unless the socket is otherwise ready. EPOLLOUT ensures that.
                 self._arrivals.register(descriptor, select.EPOLLIN | select.EPOLLOUT | select.EPOLLET)
         except OSError:
             self._cut(connection)
-        if len(self._open) > self._most() and sum(not each.shut for each in self._open.values()) > self._most():
+        if len(self._open) > self._most() and sum(not conn.shut for conn in self._open.values()) > self._most():
             for oldest in self._of("")[:1]:
                 self._cut(oldest)
 
@@ -183,17 +187,17 @@ class MeshGuard:
         if connection.kept is None:
             try:
                 with borrowed(connection.descriptor, self._port) as accepted:
-                    connection.kept = socket.socket(fileno=os.dup(accepted.fileno()))  # its own dup() would make both blocking
+                    connection.kept = socket.socket(fileno=os.dup(accepted.fileno()))  # socket.dup() would make both blocking
             except OSError:
                 self._cut(connection)
 
     def _first_heard(self, ticket: str, descriptor: int) -> Connection:
-        for each in (self._open.get(descriptor), *self._left):
-            if each is not None and each.descriptor == descriptor and ticket in each.tickets:
-                each.tickets, each.passed = {ticket}, True
-                self._by_ticket[ticket] = each
-                self._assign(each, ticket[:_KEY_LETTERS])
-                return each
+        for connection in (self._open.get(descriptor), *self._left):
+            if connection is not None and connection.descriptor == descriptor and ticket in connection.tickets:
+                connection.tickets, connection.passed = {ticket}, True
+                self._by_ticket[ticket] = connection
+                self._assign(connection, ticket[:_KEY_LETTERS])
+                return connection
         return Connection(descriptor, key=ticket[:_KEY_LETTERS])  # accepted before the monitor was there, or just forgotten
 
     def _assign(self, connection: Connection, key: str) -> None:
@@ -202,14 +206,14 @@ class MeshGuard:
             self._cut(old)
 
     def _of(self, key: str) -> list[Connection]:
-        """The key's open connections, the oldest first."""
-        return [each for each in self._open.values() if each.key == key and not each.shut]
+        """Return the key's open connections, oldest first."""
+        return [connection for connection in self._open.values() if connection.key == key and not connection.shut]
 
     def _cut(self, connection: Connection) -> None:
         if self.shut(connection):
             self._on_shut()
 
-    # -- what is unread -----------------------------------------------------------------------------------------------
+    # -- limiting unread data -----------------------------------------------------------------------------------------
 
     def _on_arrival(self) -> None:
         if (now := self._loop.time()) >= self._interval_end:
@@ -260,21 +264,21 @@ class MeshGuard:
                 self._assign(connection, keys.pop())
 
     def _forget_the_empty(self) -> None:
-        """Where the socket is never drained: a closed connection that let its turns pass has nothing more."""
+        """Forget closed connections that have missed their fair-queueing turns, and so are empty. Needed if the socket is never drained."""
         since = self._turn - 2 * (len(self._open) + len(self._left)) - SPARE_TURNS
-        for each in self._left:
-            if each.turn < since:
-                self._forget(each)
-        self._left = [each for each in self._left if each.turn >= since]
+        for connection in self._left:
+            if connection.turn < since:
+                self._forget(connection)
+        self._left = [connection for connection in self._left if connection.turn >= since]
 
     def _bound_all(self) -> None:
-        counted = [each for each in (*self._open.values(), *self._left) if not each.forfeited]
+        counted = [conn for conn in (*self._open.values(), *self._left) if not conn.forfeited]
         unread: Counter[str] = Counter()
-        for each in counted:
-            unread[each.key] += each.unread
+        for conn in counted:
+            unread[conn.key] += conn.unread
         while unread.total() > limit("all_unread_bytes"):
             [(key, _)] = unread.most_common(1)
-            fullest = max((each for each in counted if each.key == key and not each.forfeited), key=lambda each: each.unread)
+            fullest = max((conn for conn in counted if conn.key == key and not conn.forfeited), key=lambda conn: conn.unread)
             unread[key] -= fullest.unread
             fullest.forfeited = True
             self.shut(fullest)

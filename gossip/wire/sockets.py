@@ -1,7 +1,7 @@
-"""What the mesh and the join socket share: contexts, binding, the CURVE authenticator, socket monitors, and connection limits.
+"""ZeroMQ helpers for the mesh and join sockets: contexts, binding, CURVE authentication, monitors and connection limits.
 
-All of it is driven by `loop.add_reader` on the sockets' descriptors. Such a descriptor is edge-triggered: it says "look again", not
-"there is something", so whoever is called drains its socket until it would block.
+Everything is driven by `loop.add_reader` on the sockets' descriptors. These are edge-triggered and only signal that the state may
+have changed, so each callback must drain its socket until it would block.
 """
 
 import asyncio
@@ -23,14 +23,14 @@ from store.errors import UnavailableError, UsageError
 from store.limits import limit, web_connections
 
 SOCKETS_PER_PEER = 3  # the DEALER and both ends of its monitor
-DESCRIPTORS_PER_PEER = 6  # one for each of those, the TCP connections in both directions, and the guard's of the inbound one
+DESCRIPTORS_PER_PEER = 6  # one per socket, one TCP connection in each direction, and the guard's duplicate of the inbound one
 DESCRIPTORS_ELSEWHERE = 192 + 3 * limit("api_clients") + limit("api_refused") + web_connections()
-"""Database, sysfs reads, libzmq's own; the local socket's three ranks of users; the web page."""
+"""Descriptors for the database, sysfs reads, libzmq itself, the local socket's three classes of users and the web page."""
 
 CURVE_OVERHEAD_BYTES = 33
-"""libzmq compares a frame's size as encrypted: with command name, nonce, authenticator and flags (ZeroMQ RFC 26)."""
+"""libzmq limits a frame's encrypted size, which adds the command name, nonce, authenticator and flags (ZeroMQ RFC 26)."""
 DEAD_AFTER_MS = 6000
-"""How long sent data may stay unacknowledged, or a full peer take nothing, until the kernel ends it all (tcp(7): TCP_USER_TIMEOUT)."""
+"""How long data may be unacknowledged, or blocked by a full peer, before the kernel drops the connection (TCP_USER_TIMEOUT, tcp(7))."""
 KEEPALIVE_IDLE_SECONDS = 5
 KEEPALIVE_INTERVAL_SECONDS = 2
 KEEPALIVE_COUNT = 3
@@ -43,7 +43,7 @@ _monitor_numbers = itertools.count()
 
 
 def make_context() -> zmq.Context[zmq.Socket[bytes]]:
-    """A context with room for the largest cluster (libzmq's default is 1,023 sockets)."""
+    """Create a context with enough sockets for the largest cluster (libzmq's default is 1,023)."""
     context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
     context.set(zmq.MAX_SOCKETS, limit("members") * SOCKETS_PER_PEER + 64)
     return context
@@ -68,10 +68,10 @@ def check_file_limit(members: int) -> None:
 
 
 def set_dead_peer_options(socket: zmq.Socket[bytes]) -> None:
-    """Let the kernel find dead connections, not libzmq.
+    """Configure the kernel, rather than libzmq, to detect dead connections.
 
-    libzmq 4.3.5 can do it too (ZMTP heartbeats), but aborts the process if one is due, or one of the peer's is to be answered, on a
-    connection that was lost while its queue was full. So none is ever asked for, and no listening socket has a queue that gets full.
+    libzmq 4.3.5 has ZMTP heartbeats, but it aborts the process if it must send or answer one on a connection that was lost while
+    its queue was full. They are therefore never enabled, and no listening socket has a queue that can fill up.
     """
     socket.set(zmq.TCP_MAXRT, DEAD_AFTER_MS)
     socket.set(zmq.TCP_KEEPALIVE, 1)
@@ -81,32 +81,32 @@ def set_dead_peer_options(socket: zmq.Socket[bytes]) -> None:
 
 
 async def resolve(endpoint: Endpoint, attempt: int = 0) -> Endpoint:
-    """The endpoint with an address for its name; `attempt` counts through the addresses of a name that has several. Raises OSError.
+    """Resolve the endpoint's host name. `attempt` cycles through the addresses if there are several. Raises OSError.
 
-    libzmq is never given a name: it would look it up in its I/O thread and stop all its traffic for a slow resolver.
+    libzmq is never given a name, because it resolves names in its I/O thread, where a slow resolver would stall all traffic.
     """
     if endpoint.is_numeric:
         return endpoint
     loop = asyncio.get_running_loop()
-    found = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
-    return Endpoint(str(found[attempt % len(found)][4][0]), endpoint.port)
+    addresses = await loop.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM)
+    return Endpoint(str(addresses[attempt % len(addresses)][4][0]), endpoint.port)
 
 
 def bind_curve_server(router: zmq.Socket[bytes], listen: str, *, public: str, secret: str, domain: str, setting: str) -> str:
-    """Make `router` a CURVE server at `listen` and return the endpoint it really has. It needs a guard: its queue has no mark.
+    """Bind `router` as a CURVE server and return the actual endpoint. Its queue is unbounded, so the caller must add a guard.
 
-    `setting` is named in the error: UnavailableError `address-in-use`, `address-not-available` or `address-not-allowed`.
+    Raises UnavailableError (`address-in-use`, `address-not-available` or `address-not-allowed`) with a message that includes `setting`.
     """
     wanted = parse_endpoint(listen, listening=True)
     router.linger = 0
-    # Never full, for only then is input stopped, where a peer's ZMTP PING is deadly. The guard bounds what waits instead.
+    # A full queue stops the input, and a peer's ZMTP PING would then abort the process. The guard limits queued data instead.
     router.rcvhwm = 0
     set_dead_peer_options(router)
     router.curve_publickey = public.encode()
     router.curve_secretkey = secret.encode()
     router.curve_server = True
     router.zap_domain = domain.encode()
-    # Without this, libzmq lets everybody in whenever no authenticator is there.
+    # Without this, libzmq admits every client while no authenticator is running.
     router.set(zmq.ZAP_ENFORCE_DOMAIN, 1)
     router.set(zmq.IPV6, 1 if wanted.is_ipv6 else 0)
     try:
@@ -135,18 +135,19 @@ def _bind_error(listen: str, setting: str, error: zmq.ZMQError) -> UnavailableEr
 
 
 class Authenticator:
-    """Answers libzmq's question, once a handshake, whether a client's key may connect (ZAP, ZeroMQ RFC 27).
+    """A ZAP handler (ZeroMQ RFC 27), which decides for each handshake whether the client's key may connect.
 
-    pyzmq's own authenticator is not used: it answers from a task that ends for good at the first error, goes through `zmq.asyncio`,
-    and logs for every stranger. This one answers on the spot, in the loop's callback.
-    `admit(key, address)` gives the `User-Id` of the connection's messages, or None to refuse it.
+    `admit(key, address)` returns the `User-Id` for the connection's messages, or None to refuse it.
+
+    pyzmq's authenticator is not used, because its task stops permanently at the first error, it uses `zmq.asyncio`, and it logs
+    every unknown client. This one replies directly from the event loop's callback.
     """
 
     def __init__(self, context: zmq.Context[zmq.Socket[bytes]], domain: str, admit: Callable[[str, str], str | None]) -> None:
         self._domain = domain.encode()
         self._admit = admit
         self._loop = asyncio.get_running_loop()
-        # ROUTER, not REP: a request that could not be answered must not block the ones behind it.
+        # ROUTER instead of REP, so that a request that cannot be answered does not block later ones.
         self._socket = context.socket(zmq.ROUTER)
         self._socket.linger = 0
         self._socket.bind("inproc://zeromq.zap.01")
@@ -181,7 +182,7 @@ class Authenticator:
 
 
 class Monitor:
-    """Tells `on_event(event, value)` what happens to the connections of one socket, on the loop, without polling."""
+    """Reports the connection events of one socket to `on_event(event, value)`, on the event loop and without polling."""
 
     def __init__(self, watched: zmq.Socket[bytes], events: int, on_event: Callable[[int, int], None]) -> None:
         self._watched = watched
@@ -197,11 +198,11 @@ class Monitor:
         self._socket.connect(address)
         self._descriptor: int = self._socket.FD
         self._loop.add_reader(self._descriptor, self.read_all)
-        # libzmq signals only a reader that has once found nothing.
+        # libzmq only signals a reader after a read has found the queue empty.
         self._loop.call_soon(self.read_all)
 
     def close(self) -> None:
-        """Stop; to be called before the watched socket is closed. May be called from within `on_event`."""
+        """Stop monitoring. Call this before closing the watched socket. It may be called from `on_event`."""
         if not self._closed:
             self._closed = True
             self._loop.remove_reader(self._descriptor)
@@ -209,7 +210,7 @@ class Monitor:
             self._socket.close()
 
     def read_all(self) -> None:
-        """Tell now what has happened so far."""
+        """Deliver all pending events now."""
         while not self._closed:
             try:
                 event, _endpoint = self._socket.recv_multipart(zmq.NOBLOCK)
@@ -219,9 +220,9 @@ class Monitor:
 
 
 class ConnectionGuard:
-    """Keeps the short connections that anybody can open on a listening socket within bounds, before and after their handshake.
+    """Limits the short-lived connections on a public listening socket, before and after their handshake.
 
-    More than `most()` at a time are shut, and each at the age of `seconds`, or once it carried more than `bytes_each`.
+    A connection is shut down if it exceeds `max_connections()`, is older than `seconds`, or has received more than `max_bytes`.
     """
 
     def __init__(self, router: zmq.Socket[bytes], port: int, *, most: Callable[[], int], seconds: float, bytes_each: int) -> None:
@@ -231,7 +232,7 @@ class ConnectionGuard:
         self._bytes_each = bytes_each
         self._loop = asyncio.get_running_loop()
         self._accepted: dict[int, float] = {}
-        """When each came, by libzmq's descriptor. One that is shut counts until libzmq reports its end."""
+        """The accept time of each connection, by libzmq's descriptor. An entry remains until libzmq reports the close."""
         self._timer: asyncio.TimerHandle | None = None
         self._monitor = Monitor(router, CONNECTION_EVENTS, self._on_event)
 
@@ -264,31 +265,31 @@ class ConnectionGuard:
 
 
 def wire_bytes(frame: int) -> int:
-    """What a frame of so many bytes takes on the wire: as a CURVE message (ZeroMQ RFC 26) in a short or long ZMTP frame (RFC 23)."""
+    """Return the wire size of a frame: a CURVE message (ZeroMQ RFC 26) in a short or long ZMTP frame (RFC 23)."""
     encrypted = frame + CURVE_OVERHEAD_BYTES
     return encrypted + (2 if encrypted <= 255 else 9)
 
 
 @contextmanager
 def borrowed(descriptor: int, port: int) -> Iterator[socket.socket]:
-    """The accepted TCP connection behind libzmq's descriptor, which stays open. Raises OSError if it is gone.
+    """Yield a socket object for libzmq's descriptor without taking ownership. Raises OSError if the connection is gone.
 
-    The number may have been given to something else meanwhile, so only a TCP socket whose own port is `port` is given: at worst
-    that of another peer of this listener.
+    The descriptor may have been reused, so only a TCP socket with the local port `port` is accepted. At worst, that is another
+    connection to the same listener.
     """
-    found = socket.socket(fileno=descriptor)
+    connection = socket.socket(fileno=descriptor)
     try:
-        if found.family not in (socket.AF_INET, socket.AF_INET6) or found.getsockname()[1:2] != (port,):
+        if connection.family not in (socket.AF_INET, socket.AF_INET6) or connection.getsockname()[1:2] != (port,):
             raise OSError(errno.ENOTCONN, "no connection of this listener")
-        yield found
+        yield connection
     finally:
-        found.detach()
+        connection.detach()
 
 
 def shut_connection(descriptor: int, port: int) -> bool:
-    """Shut the connection behind the descriptor; libzmq then sees it end. False if it was gone already."""
+    """Shut down the connection behind the descriptor, which libzmq sees as a disconnect. Return False if it was already gone."""
     try:
-        # Through a copy, which is checked again: libzmq's thread may give the number to another socket at any moment.
+        # Use a duplicate and check it again, because libzmq's thread may reuse the descriptor at any moment.
         with borrowed(descriptor, port):
             copy = os.dup(descriptor)
         try:
@@ -302,17 +303,17 @@ def shut_connection(descriptor: int, port: int) -> bool:
 
 
 def traffic(connection: socket.socket) -> tuple[int, int]:
-    """The bytes that a TCP connection has received and sent; 0 for what the kernel does not tell."""
+    """Return the bytes received and sent on a TCP connection. A value that the kernel does not report is 0."""
     try:
         info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
     except OSError:
         return 0, 0
-    received, sent, repeated = _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
-    return received, sent - repeated
+    received, sent, retransmitted = _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
+    return received, sent - retransmitted
 
 
 def traffic_of(descriptor: int, port: int) -> tuple[int, int]:
-    """The `traffic` of the connection behind libzmq's descriptor; none if it is gone."""
+    """Return `tcp_byte_counts` for libzmq's descriptor, or zeros if the connection is gone."""
     try:
         with borrowed(descriptor, port) as connection:
             return traffic(connection)

@@ -1,17 +1,17 @@
-"""The port between the protocol and the wire: what a transport takes, what it promises, what it reports.
+"""The interface between the protocol engine and the network.
 
-A transport carries whole messages (two frames: header, body) between peers that are known by their CURVE public key. It never
-blocks, never raises for a peer's fault, and keeps no queue worth the name: a message that cannot leave now is refused and the caller
-may forget it (the engine notes what it owes the peer instead). Everything that happens is told to one sink, on the event loop's thread.
+A transport carries whole messages (a header frame and a body frame) between peers, which are identified by their CURVE public keys.
+It never blocks, never raises because of a peer's behaviour, and queues very little. A message that cannot be sent immediately is
+refused. The caller may drop it, because the engine tracks what it owes each peer.
 
-    add_peer(key, endpoint)   connect; may be called again with another endpoint
-    remove_peer(key)          close; nothing more is received from it
-    send(key, frames)         True: handed to the socket. False: not connected, or its buffer is full; try again at the next `PeerUp`
-    close()                   drop everything at once
+    add_peer(key, endpoint)   connect, or change the endpoint
+    remove_peer(key)          disconnect, and receive nothing more from the peer
+    send(key, frames)         True if queued. False if disconnected or the buffer is full (retry at the next `PeerUp`)
+    close()                   drop everything immediately
 
-Reported to the sink: `MessageReceived` (exactly two frames, from a key that authenticated; whether that key is a member is checked by
-the receiver, for every message), `PeerUp` (our connection to the peer finished its handshake), `PeerDown` (it was lost). `Knocked` tells
-the engine of a key that was refused; a transport may report it apart.
+All events go to one sink, on the event loop's thread. `MessageReceived` carries exactly two frames from an authenticated key. The
+receiver must check for every message that the key belongs to a member. `PeerUp` and `PeerDown` report the state of the outgoing
+connection. `Knocked` reports a refused key, and a transport may deliver it separately.
 """
 
 from collections.abc import Callable
@@ -33,21 +33,21 @@ class MessageReceived(msgspec.Struct, frozen=True, gc=False):
 
 @dataclass(frozen=True, slots=True)
 class PeerUp:
-    """Our connection to `key` is established and authenticated; sends are accepted now."""
+    """The outgoing connection to `key` is established and authenticated, and accepts messages."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True)
 class PeerDown:
-    """Our connection to `key` was lost, or was refused. The transport keeps trying by itself."""
+    """The outgoing connection to `key` was lost or refused. The transport retries automatically."""
 
     key: str
 
 
 @dataclass(frozen=True, slots=True)
 class Knocked:
-    """Whoever has `key` tried to connect here, or sent something, and may not."""
+    """The holder of `key` tried to connect or send, and was refused."""
 
     key: str
 
@@ -57,16 +57,16 @@ Sink = Callable[[TransportEvent], None]
 
 
 class Transport(Protocol):
-    """The three methods (and their opposite ends) that the runner needs."""
+    """The operations that the runner needs from a transport."""
 
     def add_peer(self, key: str, endpoint: str) -> None:
-        """Connect to the peer with this public key; idempotent; a changed endpoint replaces the connection."""
+        """Connect to the peer with this public key. This is idempotent, and a changed endpoint replaces the connection."""
 
     def remove_peer(self, key: str) -> None:
-        """Close the connection to the peer; unknown keys are ignored."""
+        """Close the connection to the peer. Unknown keys are ignored."""
 
     def send(self, key: str, frames: Frames) -> bool:
-        """Hand one message to the peer's socket without blocking. False means: not now."""
+        """Queue one message on the peer's socket without blocking. Return False if that is not possible now."""
 
     def close(self) -> None:
-        """Close every socket at once, undelivered messages included."""
+        """Close all sockets immediately, discarding undelivered messages."""

@@ -1,7 +1,8 @@
-"""The transport over ZeroMQ: one listening socket that only receives, one DEALER a peer that only sends, CURVE on all of them.
+"""The ZeroMQ transport: one receive-only listener and one send-only DEALER per peer, all secured with CURVE.
 
-Identity is the client key that the CURVE handshake proved (`User-Id`), never the routing id, which a client chooses. Plain sockets on
-the event loop's own selector are used, not `zmq.asyncio`, whose futures cost several times what the message itself does.
+A sender is identified by the key that its CURVE handshake proved (`User-Id`), never by the routing ID, which the client chooses.
+Plain sockets are registered with the event loop's selector, because the futures of `zmq.asyncio` cost several times as much as the
+message itself.
 """
 
 import asyncio
@@ -22,12 +23,14 @@ from store.limits import limit
 RECEIVE_SECONDS = limit("receive_ms") / 1000
 _READABLE = int(zmq.POLLIN)
 SPARE_CONNECTIONS = 256
-"""Inbound connections beyond two a peer (an old one may linger while its successor connects): joiners, strangers, port scans."""
+"""Inbound connections allowed for joining nodes, unknown clients and port scans.
+
+Each peer adds two more, because its old connection may linger while the new one is established."""
 
 
 @dataclass(slots=True)
 class Counters:
-    """What the transport did since it was made."""
+    """Cumulative transport statistics. The field names are published as counter names."""
 
     received: int = 0
     """Messages given to the sink."""
@@ -37,16 +40,17 @@ class Counters:
     dropped_bad_frames: int = 0
     """Messages that were not exactly two frames."""
     connections_shut: int = 0
-    """Connections beyond the most, of all or of one key, or with too much in them that was not read."""
+    """Connections shut down for exceeding a connection limit or for having too much unread data."""
     bytes_sent: int = 0
     bytes_received: int = 0
 
 
 class ZeroMQTransport:
-    """The `Transport` of a real node. To be made and used on the event loop's thread.
+    """The production `Transport`. Create and use it on the event loop's thread.
 
-    `listen` is `tcp://HOST:PORT` (port 0: any free one; `endpoint` then says which). `allowed(key)` is asked at each handshake and for
-    each message; `knocked(key)` is told whom it refuses. Raises UnavailableError (`address-in-use`, …) or UsageError (`bad-endpoint`).
+    `listen` is `tcp://HOST:PORT`. Port 0 selects a free port, and `endpoint` holds the actual address. `allowed(key)` is called for
+    each handshake and each message, and `on_refused(key)` for each refusal. Raises UnavailableError (such as `address-in-use`) or
+    UsageError (`bad-endpoint`).
     """
 
     def __init__(
@@ -64,7 +68,7 @@ class ZeroMQTransport:
         self._closed = False
         self._context = make_context()
         self._authenticator = Authenticator(self._context, ZAP_DOMAIN, self._may_connect)
-        # No ROUTER: that neither reads nor frees what a connection brings whose routing id is taken.
+        # Not a ROUTER, which would neither read nor free the messages of a connection with a duplicate routing ID.
         self._listener = self._context.socket(zmq.DEALER)
         try:
             set_mesh_options(self._listener)
@@ -102,20 +106,20 @@ class ZeroMQTransport:
             link.remake()
 
     def remove_peer(self, key: str) -> None:
-        """See `Transport`. What the peer still sends is dropped, and its connection shut at its next message."""
+        """See `Transport`. Further messages from the peer are dropped, and the next one shuts down its inbound connection."""
         self._removed.add(key)
         link = self._links.pop(key, None)
         if link is not None:
             link.close(last_words=True)
 
     def remake(self, key: str) -> None:
-        """Connect to the peer anew: for one that is up and yet never answers. Unknown keys are ignored."""
+        """Reconnect to a peer that is connected but unresponsive. Unknown keys are ignored."""
         link = self._links.get(key)
         if link is not None:
             link.remake()
 
     def send(self, key: str, frames: Frames) -> bool:
-        """See `Transport`. A frame above the limit `frame_bytes` is a fault of this program: ValueError."""
+        """See `Transport`. A frame larger than the limit `frame_bytes` is a bug and raises ValueError."""
         link = self._links.get(key)
         if link is None or not link.up or not link.send(frames):
             return False
@@ -125,7 +129,7 @@ class ZeroMQTransport:
 
     @property
     def connections(self) -> int:
-        """Inbound connections open now, strangers' included."""
+        """The number of open inbound connections, including unauthenticated ones."""
         return self._guard.connections
 
     def close(self) -> None:
@@ -156,7 +160,7 @@ class ZeroMQTransport:
         self.counters.connections_shut += 1
 
     def _on_readable(self) -> None:
-        # The descriptor will not fire again for what is left here, be it for the batch's end or for an error in the sink.
+        # The descriptor does not fire again for messages that remain after the batch's time limit or an error in the sink.
         unfinished = True
         try:
             unfinished = self._receive_batch()
@@ -174,16 +178,17 @@ class ZeroMQTransport:
         self._on_readable()
 
     def _receive_batch(self) -> bool:
+        """Deliver messages for at most `RECEIVE_SECONDS`, and return whether more may be waiting."""
         receive = self._listener.recv
         counters = self.counters
-        end, likely = time.monotonic() + RECEIVE_SECONDS, True
-        while time.monotonic() < end:
+        deadline, is_first = time.monotonic() + RECEIVE_SECONDS, True
+        while time.monotonic() < deadline:
             if self._closed:
                 return False
-            if not likely and not int(self._listener.get(zmq.EVENTS)) & _READABLE:  # asking costs less than zmq.Again does
+            if not is_first and not int(self._listener.get(zmq.EVENTS)) & _READABLE:  # cheaper than raising zmq.Again
                 self._guard.drained()
                 return False
-            likely = False
+            is_first = False
             try:
                 header = receive(zmq.NOBLOCK, False, False)
             except zmq.Again:
@@ -193,7 +198,7 @@ class ZeroMQTransport:
             if not header.more:
                 counters.dropped_bad_frames += 1
                 continue
-            # A message of several frames is there as a whole, so this cannot block.
+            # Multipart messages arrive atomically, so this cannot block.
             body = receive(zmq.NOBLOCK, False, False)
             if body.more:
                 self._skip_message()
