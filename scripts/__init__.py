@@ -1,1 +1,1 @@
-"""What the scripts share; nothing of it is installed."""
+"""Development and test tooling. This package is not installed."""

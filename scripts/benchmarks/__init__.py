@@ -1,1 +1,1 @@
-"""How fast, how small and how quiet real agents on loopback are, beside the raw limit of the same machine."""
+"""Benchmarks of latency, memory and traffic on loopback, compared with the raw limit of the same machine (see `limit.py`)."""

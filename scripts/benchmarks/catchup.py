@@ -1,4 +1,4 @@
-"""A node that comes late: an empty agent that gets 1,000 keys, and a document of 4 MiB that arrives byte by byte as it was."""
+"""Catch-up benchmark: the time a new node needs to receive 1,000 keys, and a byte-identical configuration of 4 MiB."""
 
 import time
 
@@ -8,13 +8,13 @@ from scripts.cluster.nodes import Cluster, Node, wait_for
 
 KEYS = 1_000
 LARGE_KEYS = 4_050
-"""So many sections are nearly all that a document of 4 MiB takes."""
+"""The number of sections that nearly fills the 4 MiB configuration limit."""
 SECTION_BYTES = 980
 IN_ONE_EDIT = 500
 
 
 def measure(quick: bool) -> list[Row]:
-    """From the first answer of the joiner's agent to the same digest as the others'."""
+    """Measure the time from the joining agent's first response until its digest matches the cluster's."""
     rounds = 2 if quick else 5
     small, large = [], []
     with hostless(2) as cluster:
@@ -34,7 +34,7 @@ def measure(quick: bool) -> list[Row]:
 
 
 def _write(node: Node, sections: range) -> None:
-    """LUN sections of about 1 kB each, several hundred in one edit: an edit has its limit."""
+    """Write LUN sections of about 1 kB each, in batches because the size of an edit is limited."""
     digest = node.ask("GET", "/v1/config").digest
     for start in range(sections.start, sections.stop, IN_ONE_EDIT):
         numbers = range(start, min(start + IN_ONE_EDIT, sections.stop))
@@ -46,24 +46,26 @@ def _write(node: Node, sections: range) -> None:
 
 
 def _join(cluster: Cluster, number: int) -> float:
-    """Seconds that a new node's agent takes; the node is retired and forgotten afterwards."""
+    """Join a new node and return its catch-up time in seconds. The node is retired afterwards."""
     first = cluster.nodes[0]
-    extra = Cluster(first.directory.parent / f"late{number}", 1, settings=first.settings).nodes[0]
+    joiner = Cluster(first.directory.parent / f"late{number}", 1, settings=first.settings).nodes[0]
     token = first.ask("POST", "/v1/members/tokens", {"role": "admin"}).json["token"]
-    extra.run("join", token, "--name", f"late{number}")
-    want = first.get("/v1/status")["config"]["digest"]
-    extra.start_agent(wait=False)
+    joiner.run("join", token, "--name", f"late{number}")
+    expected_digest = first.get("/v1/status")["config"]["digest"]
+    joiner.start_agent(wait=False)
     wait_for(
-        "the agent's socket answers", lambda: extra.alive() and extra.ask("GET", "/healthz").status == 200, PATIENCE_SECONDS, every=0.002
+        "the agent's socket answers", lambda: joiner.alive() and joiner.ask("GET", "/healthz").status == 200, PATIENCE_SECONDS, every=0.002
     )
     began = time.monotonic()
     try:
-        # Not the status: a document of thousands of LUNs, every few milliseconds, would be most of what is measured.
-        wait_for("the digest is there", lambda: extra.ask("GET", "/readyz").digest.strip('"') == want, PATIENCE_SECONDS, every=0.01)
-        took = time.monotonic() - began
-        if extra.run("config", "export").stdout != first.run("config", "export").stdout:
+        # Poll /readyz, because fetching the status of thousands of LUNs every few milliseconds would dominate the measurement.
+        wait_for(
+            "the digest is there", lambda: joiner.ask("GET", "/readyz").digest.strip('"') == expected_digest, PATIENCE_SECONDS, every=0.01
+        )
+        elapsed = time.monotonic() - began
+        if joiner.run("config", "export").stdout != first.run("config", "export").stdout:
             raise AssertionError("the document is not what was written")
     finally:
-        extra.stop()
+        joiner.stop()
     first.ask("DELETE", f"/v1/members/late{number}")
-    return took
+    return elapsed

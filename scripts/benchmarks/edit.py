@@ -1,4 +1,4 @@
-"""A configuration edit of 10 kB: from one node's local API to its commit on the last of eight agents."""
+"""Edit latency benchmark: a 10 kB edit, from one node's local API to its commit on the last of eight agents."""
 
 import contextlib
 import json
@@ -17,24 +17,24 @@ BYTES = 10_000
 WARM_UP = 3
 QUIET_MS = 400
 ROUND_SECONDS = 0.2
-"""Longer than most rounds: traces are not asked for while they are written."""
+"""A delay longer than most rounds, so that traces are not fetched while they are being written."""
 DEBOUNCE_SECONDS = 2.0
 REST_SECONDS = 0.1
-"""Before each round of anybody, so that all begin on a cold machine."""
+"""The pause before each timed round, so that all compared systems start on an idle machine."""
 
 
 def measure(quick: bool) -> list[Row]:
-    """Eight agents for each size of the configuration."""
+    """Run the benchmark with one cluster of eight agents per configuration size."""
     return _rounds(NODES, (1, 1_000) if quick else (1, 1_000, 4_000), 12 if quick else 24, WARM_UP)
 
 
 def attempt() -> list[Row]:
-    """The same with two agents, once."""
+    """Run a single round with two agents, as a smoke test."""
     return _rounds(2, (1,), 1, 0)
 
 
 class _Edited:
-    """A cluster with so many sections, and the milliseconds of its rounds."""
+    """A cluster with a given number of sections, and its measured latencies in milliseconds."""
 
     def __init__(self, cluster: Cluster, sections: int) -> None:
         self.sections = sections
@@ -51,7 +51,7 @@ class _Edited:
         self.answered.append(answered)
 
     def settle(self) -> None:
-        """An edit is followed by the debounce and a look at the host; the next round starts after all that."""
+        """Wait for the debounce and the host poll that follow an edit, so that they do not affect the next round."""
         time.sleep(DEBOUNCE_SECONDS)
         self._traces.wait_quiet(QUIET_MS)
 
@@ -75,30 +75,30 @@ def _key(number: int) -> str:
 
 
 def _rounds(nodes: int, sizes: tuple[int, ...], rounds: int, warm_up: int) -> list[Row]:
-    """Rounds of the limit, of etcd and of each cluster in turn."""
+    """Run interleaved rounds of the raw limit, etcd and each cluster."""
     with contextlib.ExitStack() as stack:
         clusters = [stack.enter_context(contextlib.closing(_Edited(stack.enter_context(hostless(nodes)), size))) for size in sizes]
         limit, etcd = stack.enter_context(Limit(n=nodes, size=BYTES)), stack.enter_context(etcd_cluster(nodes))
-        raw, theirs = [], []
+        limit_ms, etcd_ms = [], []
         for number in range(warm_up + rounds):
-            for place, cluster in enumerate(clusters):
+            for index, cluster in enumerate(clusters):
                 if number:
-                    clusters[place - 1].settle()
-                raw.append(limit.round() * 1e3)
+                    clusters[index - 1].settle()
+                limit_ms.append(limit.round() * 1e3)
                 if etcd is not None:
                     time.sleep(REST_SECONDS)
-                    theirs.append(etcd.round(BYTES))
+                    etcd_ms.append(etcd.round(BYTES))
                 cluster.round(number)
             if number % 5 == 4:
                 say(f"edit: {number + 1} of {warm_up + rounds} rounds")
-    limits, one = tuple(raw[warm_up * len(sizes) :]), tuple(clusters[0].committed[warm_up:])
+    limits, baseline = tuple(limit_ms[warm_up * len(sizes) :]), tuple(clusters[0].committed[warm_up:])
     rows = [
-        Row(f"edit: 10 kB -> committed on the last of {nodes}", "ms", one, Target(Judged.RATIO, 2), limits),
+        Row(f"edit: 10 kB -> committed on the last of {nodes}", "ms", baseline, Target(Judged.RATIO, 2), limits),
         Row("edit: 10 kB -> answered to the client", "ms", tuple(clusters[0].answered[warm_up:])),
     ]
     for cluster in clusters[1:]:
-        times = tuple(ms / median(one) for ms in cluster.committed[warm_up:])
+        times = tuple(ms / median(baseline) for ms in cluster.committed[warm_up:])
         rows.append(Row(f"edit: among {cluster.sections:,} sections, against among 1", "x", times, Target(Judged.MEDIAN, 1.5)))
-    if theirs:
-        rows.append(Row(f"edit: etcd, applied on the last of {nodes}", "ms", tuple(theirs[warm_up * len(sizes) :]), limit=limits))
+    if etcd_ms:
+        rows.append(Row(f"edit: etcd, applied on the last of {nodes}", "ms", tuple(etcd_ms[warm_up * len(sizes) :]), limit=limits))
     return rows

@@ -1,6 +1,6 @@
-"""Ten agents with 5 kB of changed health each second: whether all of it arrives, how fast, and what it costs.
+"""Health gossip benchmark: delivery rate, latency and CPU cost when ten agents each publish 5 kB of changes per second.
 
-Each agent polls a simulated host of its own once a second; a path of every LUN fails in turn, so that every poll finds every map changed.
+Each agent polls its own simulated host once per second. The paths of every LUN fail in turn, so every poll finds every map changed.
 """
 
 import sqlite3
@@ -25,14 +25,14 @@ BYTES = 5_000
 POLL_MS = 1_000
 SETTLE_MS = 3_000
 TICK_SECONDS = 0.9
-"""Shorter than a poll, so that no poll finds what the one before it found."""
+"""Shorter than the poll interval, so that no two consecutive polls see the same state."""
 
 Position = tuple[int, int]
-"""Epoch and seq of a stream."""
+"""The epoch and sequence number of a health stream."""
 
 
 def measure(quick: bool) -> list[Row]:
-    """Spreading is from the node's own taking of a change to the last other's; a position that a newer one overtook counts as that one."""
+    """Measure the time from a local change to its arrival on the last peer. A superseded update arrives with its successor."""
     ticks = 20 if quick else 60
     with scratch() as directory, Limit(n=NODES, size=BYTES, durable="none") as limit:
         cluster = Cluster(directory, NODES, settings={"multipath": {"poll_interval_ms": POLL_MS}})
@@ -50,17 +50,17 @@ def measure(quick: bool) -> list[Row]:
             say(f"health: polling alone takes {median(polling.values()):.2f} CPU s/min of an agent")
             traces.grown()
             agents, hosts = CpuMeter(cluster.nodes), CpuMeter(cluster.nodes, "host")
-            raw = _change(cluster, limit, ticks)
+            limit_ms = _change(cluster, limit, ticks)
             cpu, simulated = agents.per_minute(), hosts.per_minute()
-            grown = traces.wait_quiet(SETTLE_MS)
-            size = _changed_bytes(cluster, _positions(grown["n2"])["n1"][-1][0])
-    times, overtaken, delivered = _spreading(grown)
+            new_entries = traces.wait_quiet(SETTLE_MS)
+            size = _changed_bytes(cluster, _positions(new_entries["n2"])["n1"][-1][0])
+    times, superseded, delivered = _spreading(new_entries)
     say(f"health: {len(times)} changes, {size} bytes each, the hosts took {median(simulated.values()):.2f} CPU s/min")
     arrivals = len(times) * (NODES - 1)
-    note = f"{len(times)} changes of {size} bytes in {ticks * TICK_SECONDS:.0f} s; {overtaken} of {arrivals} arrivals as a newer one"
+    note = f"{len(times)} changes of {size} bytes in {ticks * TICK_SECONDS:.0f} s; {superseded} of {arrivals} arrivals as a newer one"
     extra = tuple(cpu[name] - polling[name] for name in cpu)
     return [
-        Row("health: 5 kB/s -> the last of 9 others", "ms", tuple(times), Target(Judged.RATIO, 8), tuple(raw)),
+        Row("health: 5 kB/s -> the last of 9 others", "ms", tuple(times), Target(Judged.RATIO, 8), tuple(limit_ms)),
         Row("health: delivered", "%", (delivered,), Target(Judged.SHARE, 100), note=note),
         Row(
             "health: CPU of an agent",
@@ -75,57 +75,57 @@ def measure(quick: bool) -> list[Row]:
 
 
 def _change(cluster: Cluster, limit: Limit, ticks: int) -> list[float]:
-    """Change every host once a tick, one after another, with a round of the limit in between; the limit's milliseconds."""
-    raw = []
+    """Change each host once per tick, interleaved with rounds of the raw limit. Return the limit's times in milliseconds."""
+    limit_ms = []
     step = TICK_SECONDS / (NODES + 1)
     began = time.monotonic()
     for tick in range(1, ticks + 1):
         for index, node in enumerate(cluster.nodes):
             _write_luns(node, tick)
             if index == tick % NODES:
-                raw.append(limit.round() * 1e3)
+                limit_ms.append(limit.round() * 1e3)
             time.sleep(max(0.0, began + (tick - 1) * TICK_SECONDS + (index + 1) * step - time.monotonic()))
         time.sleep(max(0.0, began + tick * TICK_SECONDS - time.monotonic()))
-    return raw
+    return limit_ms
 
 
-def _spreading(grown: dict[str, list[Entry]]) -> tuple[list[float], int, float]:
-    """Milliseconds of each change until the last other has it; arrivals as a newer position; percent that arrived."""
-    arrivals = {node: _positions(entries) for node, entries in grown.items()}
-    times, overtaken, arrived, due = [], 0, 0, 0
-    for name in grown:
+def _spreading(new_entries: dict[str, list[Entry]]) -> tuple[list[float], int, float]:
+    """Return each change's latency to the last peer in milliseconds, the count of superseded arrivals, and the percentage delivered."""
+    arrivals = {node: _positions(entries) for node, entries in new_entries.items()}
+    times, superseded, arrived, expected = [], 0, 0, 0
+    for name in new_entries:
         for position, own_ns in arrivals[name].get(name, []):
             last, everywhere = 0, True
-            for other in grown:
+            for other in new_entries:
                 if other == name:
                     continue
-                due += 1
-                there = arrivals[other].get(name, [])
-                index = bisect_left(there, (position, 0))
-                if index == len(there):
+                expected += 1
+                received = arrivals[other].get(name, [])
+                index = bisect_left(received, (position, 0))
+                if index == len(received):
                     everywhere = False
                     continue
                 arrived += 1
-                overtaken += there[index][0] != position
-                last = max(last, there[index][1])
+                superseded += received[index][0] != position
+                last = max(last, received[index][1])
             if everywhere:
                 times.append((last - own_ns) / 1e6)
-    return times, overtaken, 100 * arrived / due
+    return times, superseded, 100 * arrived / expected
 
 
 def _positions(entries: list[Entry]) -> dict[str, list[tuple[Position, int]]]:
-    """By reporting node: the positions that came, in order, and when."""
-    found: dict[str, list[tuple[Position, int]]] = {}
-    for what, name, at in entries:
-        if what == "health":
+    """Return the received stream positions and their arrival times, in order, for each reporting node."""
+    positions: dict[str, list[tuple[Position, int]]] = {}
+    for kind, name, at in entries:
+        if kind == "health":
             node, _, position = name.rpartition(":")
             epoch, _, seq = position.partition(".")
-            found.setdefault(node, []).append(((int(epoch), int(seq)), at))
-    return found
+            positions.setdefault(node, []).append(((int(epoch), int(seq)), at))
+    return positions
 
 
 def _changed_bytes(cluster: Cluster, position: Position) -> int:
-    """The size of the cells that changed last in the first node's stream, as the second one keeps it: up to this position."""
+    """Return the size of the first node's most recently changed cells, once the second node has stored `position`."""
     stream = wait_for("the second node has kept the first one's health", lambda: _kept(cluster, position), PATIENCE_SECONDS)
     return sum(len(msgspec.msgpack.encode(entry.entry())) for entry in stream.entries.values() if entry.seq == stream.head.seq)
 
@@ -144,7 +144,7 @@ def _in_sync(cluster: Cluster) -> bool:
 
 
 def _write_luns(node: Node, tick: int) -> None:
-    """The host's LUN file: of each LUN's paths, the one whose turn it is has failed."""
+    """Write the simulated host's LUN file, with one failed path per LUN that rotates with `tick`."""
     number = int(node.name.removeprefix("n"))
     lines = []
     for index, wwid in enumerate(LUNS):

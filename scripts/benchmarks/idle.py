@@ -1,4 +1,4 @@
-"""What an agent costs while nothing happens, among eight: CPU, memory, traffic."""
+"""Idle benchmark: the CPU time, memory and traffic of an agent in an idle cluster of eight nodes."""
 
 import time
 
@@ -10,7 +10,7 @@ SETTLE_MS = 6_000
 
 
 def measure(quick: bool) -> list[Row]:
-    """One figure an agent; traffic is what went through relays before every mesh socket (TCP payload: CURVE included)."""
+    """Measure each agent. Relays in front of the mesh sockets count the traffic as TCP payload, including CURVE overhead."""
     seconds = 20.0 if quick else 60.0
     with hostless(NODES, relayed=True) as cluster:
         assert cluster.relays is not None

@@ -1,7 +1,7 @@
-"""A path fails on a real host: kernel, multipathd and agent in guests; from the kernel's event to every matrix.
+"""Path failure benchmark on virtual machines that run a real kernel, multipathd and agent.
 
-Detection is from the kernel's event (PATH_FAILED of the map, or a disk that is gone) to the cell of the node itself; spreading from
-there to the last of the others. The steady rhythm is set too slow to have a part in it.
+Detection is the time from the kernel event (PATH_FAILED on the map, or a removed disk) to the update of the node's own cell.
+Propagation is the time from that update to its arrival on the last peer. The poll interval is set too long to affect either.
 """
 
 import tempfile
@@ -23,19 +23,19 @@ READER = "while :; do dd if=/dev/mapper/measured of=/dev/null bs=4k count=1 ifla
 
 
 def measure(quick: bool) -> list[Row]:
-    """The nodes in turn. OSError with what is missing if the lab is not built."""
+    """Inject faults on each node in turn. Raise `OSError`, naming the missing part, if the lab is not built."""
     rounds = 6 if quick else 15
     names = [f"n{number}" for number in range(1, NODES + 1)]
     try:
         with tempfile.TemporaryDirectory(prefix="pathmesh-lab-") as directory, running(Path(directory) / "lab", names) as lab:
             return _measure([Node(guest) for guest in lab.guests], rounds)
-    except LabError as fault:
-        raise OSError(str(fault)) from fault
+    except LabError as error:
+        raise OSError(str(error)) from error
 
 
 def _measure(nodes: list[Node], rounds: int) -> list[Row]:
     each(nodes, lambda node: node.san.up(1))
-    both_paths = ("--set", "path-selector=round-robin 0")  # I/O goes over each in turn: both are optimized, so they share a group
+    both_paths = ("--set", "path-selector=round-robin 0")  # Both paths are optimized and share a group, so I/O alternates between them.
     begin(nodes, ("lun", "add", LUN, "--alias", "measured", *both_paths), poll_interval_ms=NEVER_MS, flap_failures=100)
     wait_cells(nodes, LUN, "healthy", {node.name: "healthy" for node in nodes})
     watches = {node.name: Stopwatch(nodes, node, LUN) for node in nodes}
@@ -48,16 +48,16 @@ def _measure(nodes: list[Node], rounds: int) -> list[Row]:
         device = node.san.paths(LUN)[1].device
         return lambda: node.san.delete(device), node.san.rescan
 
-    def turns(what: str, faults: Callable[[Node], tuple[Callable[[], None], Callable[[], None]]]) -> list[Spread]:
-        found = []
+    def turns(label: str, faults: Callable[[Node], tuple[Callable[[], None], Callable[[], None]]]) -> list[Spread]:
+        samples = []
         for number in range(rounds):
             node = nodes[number % len(nodes)]
-            make, mend = faults(node)
-            found.append(watches[node.name].measure(make))
-            say(f"lab: {what} on {node.name}: {found[-1].detected_ms:.0f} + {found[-1].spread_ms:.0f} ms")
-            mend()
+            inject, repair = faults(node)
+            samples.append(watches[node.name].measure(inject))
+            say(f"lab: {label} on {node.name}: {samples[-1].detected_ms:.0f} + {samples[-1].spread_ms:.0f} ms")
+            repair()
             wait_cells(nodes, LUN, "healthy")
-        return found
+        return samples
 
     idle = turns("offline, found by multipathd's checker", fail)
     gone = turns("removed", remove)
@@ -71,15 +71,15 @@ def _measure(nodes: list[Node], rounds: int) -> list[Row]:
     ]
 
 
-def _rows(what: str, found: list[Spread], announced: str = "") -> list[Row]:
-    uncertain = max(each.uncertain for each in found) / 1e6
+def _rows(what: str, samples: list[Spread], announced: str = "") -> list[Row]:
+    uncertain = max(sample.uncertain for sample in samples) / 1e6
     note = f"clocks of the guests agree to {uncertain:.2f} ms"
-    shown = tuple(each.shown_ms for each in found)
+    shown = tuple(sample.shown_ms for sample in samples)
     rows = [
-        Row(f"lab: {what}: kernel's event -> own cell", "ms", tuple(each.detected_ms for each in found)),
-        Row(f"lab: {what}: own cell -> the last of {NODES}", "ms", tuple(each.spread_ms for each in found)),
+        Row(f"lab: {what}: kernel's event -> own cell", "ms", tuple(sample.detected_ms for sample in samples)),
+        Row(f"lab: {what}: own cell -> the last of {NODES}", "ms", tuple(sample.spread_ms for sample in samples)),
         Row(f"lab: {what}: kernel's event -> all matrices", "ms", shown, Target(Judged.WORST, 1000), note=note),
     ]
     if announced:
-        rows.insert(0, Row(f"lab: {what}: fault -> kernel's event", "ms", tuple(each.announced_ms for each in found), note=announced))
+        rows.insert(0, Row(f"lab: {what}: fault -> kernel's event", "ms", tuple(sample.announced_ms for sample in samples), note=announced))
     return rows

@@ -1,4 +1,4 @@
-"""What a node's memory holds of everybody's health, and how long a digest is once many edits were made."""
+"""Memory benchmark: the memory a node needs for the whole cluster's health, and the size of a digest after many edits."""
 
 import contextlib
 import multiprocessing
@@ -47,31 +47,31 @@ WALL = 1_783_082_760.0
 
 
 def measure(quick: bool) -> list[Row]:
-    """A process of its own holds each state. The digest is one that an engine sends."""
+    """Measure each cluster size in a separate process, and the size of a digest that a real engine sends."""
     rounds = 1 if quick else 3
-    whole, half, shown = [], [], []
+    all_nodes_mb, half_nodes_mb, matrix_mb = [], [], []
     for _ in range(rounds):
-        half.append(_held(NODES // 2)[0])
-        held, with_matrix = _held(NODES)
-        whole.append(held)
-        shown.append(with_matrix)
-    say(f"memory: {whole[-1]:.0f} MB")
+        half_nodes_mb.append(_held(NODES // 2)[0])
+        health_mb, with_matrix = _held(NODES)
+        all_nodes_mb.append(health_mb)
+        matrix_mb.append(with_matrix)
+    say(f"memory: {all_nodes_mb[-1]:.0f} MB")
     few, many = digest_sizes((FEW, MANY))
     size = f"{LUNS} LUNs x {PATHS} paths"
     return [
         Row(
             f"memory: health of {NODES} nodes x {size}",
             "MB",
-            tuple(whole),
+            tuple(all_nodes_mb),
             Target(Judged.WORST, MOST_MB),
-            note=f"resident; with the rows of the matrix and its JSON, once somebody has asked for it, {max(shown):.0f} MB",
+            note=f"resident; with the rows of the matrix and its JSON, once somebody has asked for it, {max(matrix_mb):.0f} MB",
         ),
         Row(
             f"memory: {NODES} nodes against {NODES // 2}",
             "x",
-            tuple(a / b for a, b in zip(whole, half, strict=True)),
+            tuple(a / b for a, b in zip(all_nodes_mb, half_nodes_mb, strict=True)),
             Target(Judged.WORST, 2.2),
-            note=f"{NODES // 2} nodes: {max(half):.0f} MB",
+            note=f"{NODES // 2} nodes: {max(half_nodes_mb):.0f} MB",
         ),
         Row(
             f"memory: full digest after {MANY:,} edits against {FEW:,}",
@@ -87,7 +87,7 @@ def measure(quick: bool) -> list[Row]:
 
 
 def _held(nodes: int) -> tuple[float, float]:
-    """MB that the process of one node grows by as it takes the health of all, and as it shows it."""
+    """Return a node's memory growth in MB after it receives the health of all nodes, and after it builds the matrix."""
     names = [f"n{number}" for number in range(1, nodes + 1)]
     with _holder(names) as pipe:
         for number, name in enumerate(names):
@@ -96,18 +96,18 @@ def _held(nodes: int) -> tuple[float, float]:
         pipe.send(None)
         if not pipe.poll(300):
             raise AssertionError("the process that holds the health did not answer")
-        held, shown = pipe.recv()
-        return held, shown
+        health_mb, matrix_mb = pipe.recv()
+        return health_mb, matrix_mb
 
 
 @contextlib.contextmanager
 def _holder(names: list[str]) -> Iterator[Connection]:
     spawn = multiprocessing.get_context("spawn")
-    ours, theirs = spawn.Pipe()
-    process = spawn.Process(target=_hold, args=(theirs, names), daemon=True)
+    parent_end, child_end = spawn.Pipe()
+    process = spawn.Process(target=_hold, args=(child_end, names), daemon=True)
     process.start()
     try:
-        yield ours
+        yield parent_end
         process.join(10)
     finally:
         if process.is_alive():
@@ -116,7 +116,10 @@ def _holder(names: list[str]) -> Iterator[Connection]:
 
 
 def _hold(pipe: Connection, names: list[str]) -> None:
-    """The process: it takes messages as they come, the first node's as its own; then says what it has grown by, twice."""
+    """Run the measured process: merge the incoming messages, then report the memory growth without and with the matrix.
+
+    The first node's messages are treated as this process's own health.
+    """
     registry = Registry({name: fake_keys.member(name) for name in names})
     own = OwnStream(names[0], fake_keys.actor(f"{names[0]}/0"), 1, partial(fake_keys.sign, fake_keys.member(names[0]).signing_key), 0)
     exchange = Exchange(own, {}, fake_keys.verify, Counter())
@@ -132,7 +135,7 @@ def _hold(pipe: Connection, names: list[str]) -> None:
         del message, delta
     if any(len(exchange.streams[name].entries) != LUNS for name in names):
         raise AssertionError("not all of the health was taken")
-    held = rss_mb(os.getpid()) - before
+    health_mb = rss_mb(os.getpid()) - before
     cells = {name: {cell.id: cell for cell in stream.cells()} for name, stream in exchange.streams.items()}
     rows = judged_rows(
         MULTIPATH_MAP, Sources(cells, dict.fromkeys(names, Reporter.FRESH)), dict.fromkeys(cells[names[0]], Expectation(frozenset(names)))
@@ -140,11 +143,11 @@ def _hold(pipe: Connection, names: list[str]) -> None:
     del cells
     texts = [msgspec.json.encode(row_json(row, lambda *_: 1)) for row in rows]
     assert len(texts) == LUNS
-    pipe.send((held, rss_mb(os.getpid()) - before))
+    pipe.send((health_mb, rss_mb(os.getpid()) - before))
 
 
 def _told(name: str, number: int) -> list[tuple[bytes, bytes]]:
-    """A node's health as it is sent: one message or more."""
+    """Return a node's health as one or more encoded messages."""
     member = fake_keys.member(name)
     own = OwnStream(name, member.actor, 1, partial(fake_keys.sign, member.signing_key), 0)
     own.report(_cells(name, number), 0)
@@ -152,7 +155,7 @@ def _told(name: str, number: int) -> list[tuple[bytes, bytes]]:
 
 
 def _cells(name: str, number: int) -> list[Cell]:
-    """What a node reports that has every LUN over two ports of its own and two of the array's each, one of the groups optimized."""
+    """Return the cells of a node that reaches each LUN through two host ports with two target ports each. One group is optimized."""
     luns = {_wwid(lun): Lun(_wwid(lun), alias=f"lun-{lun:04}") for lun in range(LUNS)}
     view = HostView(
         node=name,
@@ -205,27 +208,27 @@ def _wwid(lun: int) -> str:
 
 
 def digest_sizes(edits: Sequence[int]) -> list[int]:
-    """Bytes of a full digest after each of these numbers of edits, by the same authors on the same keys."""
+    """Return the size in bytes of a full digest after each given number of edits, all by the same authors on the same keys."""
     members = [fake_keys.member(f"n{number}") for number in range(1, AUTHORS + 1)]
     replica = Replica(fake_keys.CLUSTER, fake_keys.verify, fake_keys.founding_log(members))
-    sizes, made = [], 0
+    sizes, written = [], 0
     for count in edits:
-        for number in range(made + 1, count + 1):
+        for number in range(written + 1, count + 1):
             replica.commit(_edit(replica, members[number % AUTHORS], number))
             if number % COLLECT_EVERY == 0 and (collection := replica.collect(dict(replica.fold.clock))) is not None:
                 replica.collected(collection)
-        made = count
+        written = count
         sizes.append(_full_digest(replica, members[0], members[1]))
         say(f"memory: {count:,} edits: {len(replica)} in the log, digest {sizes[-1]} bytes")
     return sizes
 
 
 def _edit(replica: Replica, author: Member, number: int) -> SignedEdit:
-    seen = dict(replica.fold.clock)
+    clock = dict(replica.fold.clock)
     edit = Edit(
         actor=author.actor,
-        counter=seen.get(author.actor, 0) + 1,
-        context=seen,
+        counter=clock.get(author.actor, 0) + 1,
+        context=clock,
         lamport=replica.fold.lamport + 1,
         author=author.name,
         wall=WALL + number,
@@ -236,7 +239,7 @@ def _edit(replica: Replica, author: Member, number: int) -> SignedEdit:
 
 
 def _full_digest(replica: Replica, one: Member, two: Member) -> int:
-    """The longest full digest, header included, that the first of two nodes sends as they meet."""
+    """Return the size of the longest full digest, including its header, that the first node sends when two nodes connect."""
     engines = {member.curve_key: (member, _engine(member, replica)) for member in (one, two)}
     sent: deque[tuple[str, Effect]] = deque()
     for key, (_, engine) in engines.items():

@@ -1,4 +1,4 @@
-"""SIGKILL and SIGSTOP of one agent of many: how long until each of the others shows it."""
+"""Failure detection benchmark: the time until all peers notice that an agent received SIGKILL or SIGSTOP."""
 
 import json
 import signal
@@ -17,7 +17,7 @@ SETTLE_MS = 2_000
 
 
 def measure(quick: bool) -> list[Row]:
-    """The last of the others, for one victim after another."""
+    """Signal a different agent in each round, and measure the time until the last peer notices."""
     rounds = 2 if quick else 5
     rows = []
     for size in SIZES:
@@ -28,7 +28,7 @@ def measure(quick: bool) -> list[Row]:
                 victim = cluster.nodes[size - 1 - number % (size - 1)]
                 others = [node for node in cluster.nodes if node is not victim]
                 traces.wait_quiet(SETTLE_MS)
-                time.sleep(number * 0.13)  # another moment of the second in which beats are sent
+                time.sleep(number * 0.13)  # Vary the phase within the one-second heartbeat interval.
                 assert victim.agent is not None
                 cells, offline = _watch(victim, signal.SIGSTOP, others, _distrusted, _offline)
                 unknown.append(cells)
@@ -59,22 +59,22 @@ def _offline(wire: Wire, name: str) -> bool:
 
 
 def _distrusted(wire: Wire, name: str) -> bool:
-    """Whether the node's cells read unknown: its word is not fresh."""
-    found: dict[str, Any] = json.loads(wire.ask("GET", "/v1/matrix?limit=1").body)["reporters"]
-    return bool(found[name]["state"] != "fresh")
+    """Return whether the node's cells are shown as unknown because its reports are not fresh."""
+    reporters: dict[str, Any] = json.loads(wire.ask("GET", "/v1/matrix?limit=1").body)["reporters"]
+    return bool(reporters[name]["state"] != "fresh")
 
 
-def _watch(victim: Node, fault: signal.Signals, others: list[Node], *signs: Sign) -> list[float]:
-    """Send the victim's agent the signal; seconds from there until the last of the others shows each sign."""
-    shown: dict[str, list[float]] = {node.name: [] for node in others}
+def _watch(victim: Node, fault: signal.Signals, others: list[Node], *conditions: Sign) -> list[float]:
+    """Signal the victim's agent. For each condition, return the seconds until it is true on all peers."""
+    delays: dict[str, list[float]] = {node.name: [] for node in others}
 
     def watch(node: Node, wire: Wire) -> None:
-        for sign in signs:
-            while not sign(wire, victim.name):
+        for condition in conditions:
+            while not condition(wire, victim.name):
                 if time.monotonic() > began + PATIENCE_SECONDS:
                     return
-                time.sleep(LOOK_SECONDS * len(others) / 7)  # the lookers must not slow down what they look at
-            shown[node.name].append(time.monotonic() - began)
+                time.sleep(LOOK_SECONDS * len(others) / 7)  # Polling must not slow down the measured agents.
+            delays[node.name].append(time.monotonic() - began)
 
     wires = [Wire(node.socket) for node in others]
     watchers = [threading.Thread(target=watch, args=pair) for pair in zip(others, wires, strict=True)]
@@ -89,7 +89,7 @@ def _watch(victim: Node, fault: signal.Signals, others: list[Node], *signs: Sign
         watcher.join()
     for wire in wires:
         wire.close()
-    late = sorted(name for name, times in shown.items() if len(times) < len(signs))
+    late = sorted(name for name, times in delays.items() if len(times) < len(conditions))
     if late:
         raise AssertionError(f"{victim.name} is silent, and {late} do not show it")
-    return [max(times[number] for times in shown.values()) for number in range(len(signs))]
+    return [max(times[number] for times in delays.values()) for number in range(len(conditions))]

@@ -1,6 +1,6 @@
-"""Processor time of one poll: reading the daemon's answer and judging every path; and a poll that finds nothing new, from socket to stream.
+"""Poll benchmark: the CPU time to parse multipathd's replies and classify every path, and the cost of a whole unchanged poll.
 
-The answers are as the daemon prints them; sysfs is a tree of files. Nothing here waits, so it is processor time alone that counts.
+The replies use multipathd's output format, and sysfs is a tree of regular files. Nothing blocks, so only CPU time is measured.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ EVERYBODY = frozenset({"n1", "n2", "n3"})
 
 
 def measure(quick: bool) -> list[Row]:
-    """Three rows: a large host, the largest, and a poll of a usual one that finds nothing new."""
+    """Measure a large host, the largest host, and an unchanged poll of a typical host."""
     rounds = 5 if quick else 20
     large = [_judged(*MANY) for _ in range(rounds)]
     most = [_judged(*LARGEST) for _ in range(max(2, rounds // 4))]
@@ -48,7 +48,7 @@ def measure(quick: bool) -> list[Row]:
 
 
 class Answers:
-    """What the daemon of a host with so many LUNs by so many paths each says."""
+    """Canned multipathd replies for a host with the given number of LUNs and paths per LUN."""
 
     def __init__(self, luns: int, paths: int) -> None:
         self.wwids = [f"3624a9370{n:024x}" for n in range(luns)]
@@ -65,12 +65,12 @@ class Answers:
         self.expected = {wwid: ExpectedNodes(EVERYBODY, "explicit") for wwid in self.wwids}
 
     async def ask(self, command: str) -> str:
-        known = {"show daemon": "pid 801 idle\n", "show maps json": self.maps, PATHS_COMMAND: self.paths, SIZES_COMMAND: self.sizes}
-        return known.get(command, "multipath-tools v0.9.4 (12/19, 2022)\n")
+        replies = {"show daemon": "pid 801 idle\n", "show maps json": self.maps, PATHS_COMMAND: self.paths, SIZES_COMMAND: self.sizes}
+        return replies.get(command, "multipath-tools v0.9.4 (12/19, 2022)\n")
 
 
 def _map(wwid: str, number: int, rows: list[tuple[str, str, int, int]]) -> str:
-    """As the daemon prints it: a line for each field, a blank before the colon."""
+    """Format a map as multipathd does, with one field per line and a space before each colon."""
     document = {
         "name": wwid, "uuid": wwid, "sysfs": f"dm-{number}", "failback": "immediate", "queueing": "off", "paths": len(rows),
         "write_prot": "rw", "dm_st": "active", "features": "0", "hwhandler": "1 alua", "action": "", "path_faults": 0, "vend": "PURE",
@@ -100,11 +100,11 @@ def _letters(number: int) -> str:
 
 
 def _judge(answers: Answers) -> int:
-    topology, seen, sizes = parse(answers.maps), parse_paths(answers.paths), parse_sizes(answers.sizes)
-    view = HostView("n1", 0.0, 1e9, answers.model, answers.expected, topology, seen=seen, sizes=sizes)
+    topology, lun_paths, sizes = parse(answers.maps), parse_paths(answers.paths), parse_sizes(answers.sizes)
+    view = HostView("n1", 0.0, 1e9, answers.model, answers.expected, topology, seen=lun_paths, sizes=sizes)
     derived = derive(view, Memory(), {})
     assert len(derived.cells) == len(answers.wwids) and {cell.state for cell in derived.cells} == {"healthy"}
-    assert not differences(answers.main, Live(801, answers.config, topology, seen))
+    assert not differences(answers.main, Live(801, answers.config, topology, lun_paths))
     return len(derived.cells)
 
 
@@ -120,7 +120,7 @@ def _milliseconds(work: Callable[[], object]) -> float:
 
 
 def _peak(luns: int, paths: int) -> tuple[float, int]:
-    """The peak of memory while it is judged, in megabytes, beside the answer itself; and the answer's size in bytes."""
+    """Return the peak memory of classification in MB, excluding the reply, and the size of the reply in bytes."""
     answers = Answers(luns, paths)
     tracemalloc.start()
     try:
@@ -131,7 +131,7 @@ def _peak(luns: int, paths: int) -> tuple[float, int]:
 
 
 async def _polls(directory: Path, luns: int, paths: int, *, rounds: int) -> tuple[list[float], int]:
-    """Milliseconds of each poll after the first few, and how many of them had news."""
+    """Return the CPU milliseconds of each poll after the warm-up, and the number of polls that found a change."""
     answers = Answers(luns, paths)
     _grow(directory / "sys", answers)
     collector = HealthCollector(
@@ -140,16 +140,16 @@ async def _polls(directory: Path, luns: int, paths: int, *, rounds: int) -> tupl
     own = OwnStream("n1", b"n" * 16, 1, lambda body: b"s" * 64, 0)
     for _ in range(3):
         own.report(await collector.poll(), 0)
-    spent, news = [], 0
+    spent, changes = [], 0
     for number in range(rounds):
         begun = time.process_time()
-        news += own.report(await collector.poll(), number)
+        changes += own.report(await collector.poll(), number)
         spent.append((time.process_time() - begun) * 1000)
-    return spent, news
+    return spent, changes
 
 
 def _grow(root: Path, answers: Answers) -> None:
-    """A sysfs with these maps and disks."""
+    """Create a fake sysfs tree that contains the maps and disks."""
     (root / "block").mkdir(parents=True)
     for number, wwid in enumerate(answers.wwids):
         device = root / "block" / f"dm-{number}"

@@ -1,4 +1,4 @@
-"""Runs the benchmarks and prints their table: python -m scripts.benchmarks.run [--quick | --try] [--json FILE] [NAME …]."""
+"""Benchmark runner: python -m scripts.benchmarks.run [--quick | --try] [--json FILE] [NAME …]."""
 
 import argparse
 import importlib
@@ -16,13 +16,15 @@ from scripts.benchmarks.support.table import Row, rows_json, table
 
 NAMES = ("edit", "follow", "health", "idle", "offline", "catchup", "matrix", "cli", "fault", "spread", "memory", "parse", "web", "churn")
 ONLY_NAMED = ("lab",)
-"""Those that need more than this machine as it is: run only if they are asked for."""
+"""Benchmarks that need extra setup and run only on request."""
 TRIED = ("edit", "matrix")
-"""Those that `--try` runs."""
+"""Benchmarks that `--try` runs."""
+MODULES = {"follow": "follower_cpu", "churn": "interfaces.web_churn", **{name: f"interfaces.{name}" for name in ("matrix", "cli", "web")}}
+"""The module of each benchmark whose name differs from its module's."""
 
 
 def main() -> int:
-    """Exit status 0 when every target is met (nobody asks that of `--try`), 1 when one is not or a benchmark could not be run."""
+    """Return 0 if all targets are met, or 1 if a target is missed or a benchmark fails to run. `--try` ignores the targets."""
     parser = argparse.ArgumentParser(prog="scripts/bench", description="Speed, size and traffic of real agents on loopback.")
     parser.add_argument("--quick", action="store_true", help="fewer rounds")
     parser.add_argument(
@@ -35,33 +37,33 @@ def main() -> int:
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"which: {', '.join(NAMES)} (default: all); {', '.join(ONLY_NAMED)} if named"
     )
-    chosen = parser.parse_args()
-    unknown = [name for name in chosen.names if name not in (*NAMES, *ONLY_NAMED)]
+    arguments = parser.parse_args()
+    unknown = [name for name in arguments.names if name not in (*NAMES, *ONLY_NAMED)]
     if unknown:
         parser.error(f"no benchmark named {unknown[0]!r}: choose from {', '.join((*NAMES, *ONLY_NAMED))}")
-    if chosen.tried and (chosen.quick or chosen.names):
+    if arguments.tried and (arguments.quick or arguments.names):
         parser.error("--try goes with neither names nor --quick")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that what was started is ended too
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # Unwind the stack, so that child processes are stopped too.
     rows: list[Row] = []
     failed = []
-    for name in TRIED if chosen.tried else [n for n in (*NAMES, *ONLY_NAMED) if n in (chosen.names or NAMES)]:
+    for name in TRIED if arguments.tried else [n for n in (*NAMES, *ONLY_NAMED) if n in (arguments.names or NAMES)]:
         began = time.monotonic()
         say(f"{name} …")
         try:
-            benchmark = importlib.import_module(f"scripts.benchmarks.{name}")
-            rows += benchmark.attempt() if chosen.tried else benchmark.measure(chosen.quick)
-        except (AssertionError, OSError, subprocess.SubprocessError) as fault:
+            benchmark = importlib.import_module(f"scripts.benchmarks.{MODULES.get(name, name)}")
+            rows += benchmark.attempt() if arguments.tried else benchmark.measure(arguments.quick)
+        except (AssertionError, OSError, subprocess.SubprocessError) as error:
             failed.append(name)
-            say(f"{name} could not be measured: {fault}")
+            say(f"{name} could not be measured: {error}")
         else:
             say(f"{name}: {time.monotonic() - began:.0f} s")
     if rows:
         print(table(rows), end="")
-    if chosen.json:
+    if arguments.json:
         machine = {"cpus": os.cpu_count(), "python": platform.python_version(), "kernel": platform.release()}
-        document = {"quick": chosen.quick, "machine": machine, "failed": failed, "rows": rows_json(rows)}
-        chosen.json.write_text(json.dumps(document, indent=2) + "\n")
-    return 1 if failed or (not chosen.tried and any(row.holds is False for row in rows)) else 0
+        document = {"quick": arguments.quick, "machine": machine, "failed": failed, "rows": rows_json(rows)}
+        arguments.json.write_text(json.dumps(document, indent=2) + "\n")
+    return 1 if failed or (not arguments.tried and any(row.holds is False for row in rows)) else 0
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""How fast an edit reaches the last of many nodes, and what unchanged health costs: the real engines in virtual time."""
+"""Scale benchmark: edit propagation time and idle traffic in large clusters, using real engines in virtual time."""
 
 from scripts.benchmarks.support.harness import say
 from scripts.benchmarks.support.table import Judged, Row, Target
@@ -10,7 +10,7 @@ KILOBYTES = {100: 10.0, 1_000: 60.0}
 
 
 def measure(quick: bool) -> list[Row]:
-    """100 nodes; 1,000 as well if there is time. Links take 1 to 5 ms, disks 1 to 3 ms."""
+    """Simulate 100 nodes, and also 1,000 unless `quick` is set. Link latency is 1 to 5 ms and disk latency is 1 to 3 ms."""
     rows = []
     for nodes in (100,) if quick else (100, 1_000):
         say(f"spread: {nodes} nodes")

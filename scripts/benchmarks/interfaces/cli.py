@@ -1,4 +1,4 @@
-"""`pathmesh status` from the shell: from the start of the process to its end."""
+"""CLI benchmark: the run time of `pathmesh status`, from process start to exit."""
 
 import subprocess
 import time
@@ -15,7 +15,7 @@ RUNS = 20
 
 
 def measure(quick: bool) -> list[Row]:
-    """Against the sample cluster. `python -c pass` stands beside it: what any Python program costs here."""
+    """Measure against the sample cluster. `python -c pass` is timed too, to show the interpreter's startup cost."""
     runs = RUNS if not quick else RUNS // 2
     with scratch() as directory:
         cluster = Cluster(directory, NODES)
@@ -26,17 +26,17 @@ def measure(quick: bool) -> list[Row]:
             command = [str(PATHMESH), "--socket", str(cluster.nodes[0].socket), "status"]
             bare = [str(PATHMESH.with_name("python")), "-c", "pass"]
             with_file = [str(PATHMESH), "--config", str(cluster.nodes[0].directory / "pathmesh.toml"), "status"]
-            taken, floor, by_file = [], [], []
+            status_times, python_times, with_file_times = [], [], []
             for number in range(WARM_UP + runs):
-                floor_ms, status_ms = _run(bare), _run(command)
+                python_ms, status_ms = _run(bare), _run(command)
                 if number >= WARM_UP:
-                    taken.append(status_ms)
-                    floor.append(floor_ms)
-                    by_file.append(_run(with_file))
+                    status_times.append(status_ms)
+                    python_times.append(python_ms)
+                    with_file_times.append(_run(with_file))
     return [
-        Row("cli: pathmesh status, whole process", "ms", tuple(taken), Target(Judged.MEDIAN, 60)),
-        Row("cli: the same, with the socket from a settings file", "ms", tuple(by_file)),
-        Row("cli: python -c pass", "ms", tuple(floor)),
+        Row("cli: pathmesh status, whole process", "ms", tuple(status_times), Target(Judged.MEDIAN, 60)),
+        Row("cli: the same, with the socket from a settings file", "ms", tuple(with_file_times)),
+        Row("cli: python -c pass", "ms", tuple(python_times)),
     ]
 
 
@@ -44,7 +44,7 @@ def _run(command: list[str]) -> float:
     began = time.monotonic_ns()
     done = subprocess.run(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=False)
     ended = time.monotonic_ns()
-    # Exit 4 says that something in the cluster is not as it should be; the answer is complete all the same.
+    # Exit status 4 indicates a problem in the cluster. The output is still complete.
     if done.returncode not in (0, 4):
         raise AssertionError(f"{command}: exit {done.returncode}: {done.stderr.decode()[-300:]}")
     return (ended - began) / 1e6

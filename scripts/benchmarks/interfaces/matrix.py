@@ -1,4 +1,4 @@
-"""GET /v1/matrix and /v1/status with 1,000 LUNs on 16 nodes: unchanged since last asked, and with one cell changed in between."""
+"""Benchmark of GET /v1/matrix and /v1/status with 1,000 LUNs on 16 nodes, both unchanged and after one cell has changed."""
 
 import contextlib
 import json
@@ -23,17 +23,17 @@ PAUSE_SECONDS = 0.3
 
 
 def measure(quick: bool) -> list[Row]:
-    """16 nodes with 1,000 LUNs."""
+    """Run the benchmark with 16 nodes and 1,000 LUNs."""
     return _rounds(LUNS, NODES, 20 if quick else 80, WARM_UP)
 
 
 def attempt() -> list[Row]:
-    """The same with 3 nodes and 10 LUNs, once."""
+    """Run a single round with 3 nodes and 10 LUNs, as a smoke test."""
     return _rounds(10, 3, 1, 0)
 
 
 def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[Row]:
-    """One real agent with a simulated host of so many LUNs; the other members report as many each, over the wire."""
+    """Measure one real agent with a simulated host. Each other member reports the same number of LUNs over the network."""
     settings = {"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}}
     with scratch() as directory:
         cluster = Cluster(directory, 1, settings=settings)
@@ -71,7 +71,7 @@ def _rounds(luns: int, nodes: int, rounds: int, warm_up: int) -> list[Row]:
 
 
 def _when_moved(wire: Wire, etag: str) -> Reply:
-    """The first answer that is not "unchanged": it is the one that works the change out."""
+    """Return the first response that is not 304. That request bears the cost of updating the matrix."""
     end = time.monotonic() + PATIENCE_SECONDS
     while time.monotonic() < end:
         reply = wire.ask("GET", "/v1/matrix", headers={"if-none-match": etag})
@@ -82,7 +82,7 @@ def _when_moved(wire: Wire, etag: str) -> Reply:
 
 
 def _whole(wire: Wire, luns: int, nodes: int) -> Reply:
-    """The matrix once every node's every cell is in it."""
+    """Wait until the matrix contains all cells of all nodes, and return that response."""
 
     replies: list[Reply] = []
 
@@ -97,7 +97,7 @@ def _whole(wire: Wire, luns: int, nodes: int) -> Reply:
 
 
 def allow(node: Node, luns: int) -> None:
-    """Allow-list every LUN in one edit, and wait until the host has them all and they are reported."""
+    """Allow-list all LUNs in one edit, and wait until they are applied and reported as healthy."""
     sections = [{"type": "wwid", "id": wwid(number), "options": {"alias": f"lun-{number:04}"}} for number in range(luns)]
     sections.append({"type": "multipath", "id": "san", "options": {}})
     digest = node.ask("GET", "/v1/config").digest
@@ -111,20 +111,20 @@ def allow(node: Node, luns: int) -> None:
 
 @contextlib.contextmanager
 def others(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int], None]]:
-    """So many other members, once they know each other's cells; gives what changes one cell of one of them."""
-    made = node.run("token", "create", "--uses", str(members), "--json").stdout
+    """Start other members and wait until they have each other's cells. Yield a function that changes one cell of one member."""
+    token_json = node.run("token", "create", "--uses", str(members), "--json").stdout
     listens = [f"tcp://127.0.0.1:{port}" for port in free_ports(members)]
     spawn = multiprocessing.get_context("spawn")
-    ours, theirs = spawn.Pipe()
-    process = spawn.Process(target=crowd, args=(theirs, json.loads(made)["token"], listens, node.name, luns), daemon=True)
+    parent_end, child_end = spawn.Pipe()
+    process = spawn.Process(target=crowd, args=(child_end, json.loads(token_json)["token"], listens, node.name, luns), daemon=True)
     process.start()
-    theirs.close()  # so that the end of the process ends the pipe
+    child_end.close()  # The pipe then reports EOF when the child exits.
     try:
         began = time.monotonic()
-        _come_together(ours, process)
+        _come_together(parent_end, process)
         say(f"{members} members hold {luns * (members + 1)} cells after {time.monotonic() - began:.0f} s")
-        yield lambda member, index: ours.send((member, index))
-        ours.send(None)
+        yield lambda member, index: parent_end.send((member, index))
+        parent_end.send(None)
         process.join(10)
     finally:
         if process.is_alive():
@@ -133,25 +133,25 @@ def others(node: Node, luns: int, members: int) -> Iterator[Callable[[int, int],
 
 
 def _come_together(pipe: Connection, process: BaseProcess) -> None:
-    """Wait for the crowd as long as it gets on."""
-    held: int | str = 0
-    while held != "ready":
+    """Wait until the other members are ready, for as long as they make progress."""
+    progress: int | str = 0
+    while progress != "ready":
         if not pipe.poll(PATIENCE_SECONDS):
-            raise AssertionError(f"the other members do not come together: for {PATIENCE_SECONDS:.0f} s they have held {held} cells")
+            raise AssertionError(f"the other members do not come together: for {PATIENCE_SECONDS:.0f} s they have held {progress} cells")
         try:
-            held = pipe.recv()
+            progress = pipe.recv()
         except EOFError:
             process.join(10)
-            raise AssertionError(f"the other members' process ended with {process.exitcode}; they held {held} cells") from None
+            raise AssertionError(f"the other members' process ended with {process.exitcode}; they held {progress} cells") from None
 
 
 def wwid(number: int) -> str:
-    """The WWID of a LUN of the agent's own host."""
+    """Return the WWID of a LUN on the agent's host."""
     return f"3600140500000000d{number:016x}"
 
 
 def write_luns(node: Node, luns: int) -> None:
-    """The LUN file of the agent's own host: so many LUNs with two paths each."""
+    """Write the LUN file of the agent's host, with two paths per LUN."""
     lines = []
     for number in range(luns):
         lines += ["[[lun]]", f'wwid = "{wwid(number)}"', 'vendor = "PURE"', 'product = "FlashArray"', f"size_bytes = {2**36}"]
@@ -167,7 +167,7 @@ def write_luns(node: Node, luns: int) -> None:
 
 
 def _device(number: int) -> str:
-    """The sd name of a number: sda … sdz, sdaa … as the kernel counts."""
+    """Return the disk name for an index in the kernel's order: sda … sdz, sdaa …."""
     letters = ""
     number += 1
     while number:

@@ -1,4 +1,4 @@
-"""GET /v1/status of a large cluster: with one cell changed, how long it holds up the loop, and a write while many poll it."""
+"""Benchmark of GET /v1/status in a large cluster: latency after a change, event loop stalls, and write latency under polling."""
 
 import contextlib
 import multiprocessing
@@ -20,7 +20,7 @@ PROBE_SECONDS = 0.001
 
 
 def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None], rounds: int) -> list[Row]:
-    """`change(number)` moves one cell of another node; `lun` is a WWID of the configuration."""
+    """Return the result rows. `change(number)` changes one cell of another node, and `lun` is a configured WWID."""
     traces = Traces([node])
     with contextlib.closing(Wire(node.socket)) as wire:
 
@@ -33,25 +33,25 @@ def status_rows(title: str, node: Node, lun: str, change: Callable[[int], None],
 
         first = _answered(wire.ask("GET", "/v1/status"))
         changed = tuple(after_change(number).milliseconds for number in range(rounds))
-        still: list[float] = []
-        with _clients(node.socket, "/healthz", 1, PROBE_SECONDS) as asking:
+        stalls: list[float] = []
+        with _clients(node.socket, "/healthz", 1, PROBE_SECONDS) as polling:
             for number in range(rounds):
-                with asking(still):
+                with polling(stalls):
                     after_change(number)
         alone, polled = [], []
         waits: list[float] = []
-        with _clients(node.socket, "/v1/status", POLLERS, 0) as asking:
+        with _clients(node.socket, "/v1/status", POLLERS, 0) as polling:
             for number in range(max(1, rounds // 4)):
                 traces.wait_quiet(QUIET_MS)
                 alone.append(_write(wire, lun, f"alone {number}"))
                 traces.wait_quiet(QUIET_MS)
-                with asking(waits):
+                with polling(waits):
                     polled.append(_write(wire, lun, f"polled {number}"))
     note = f"{len(first.body) / 1e6:.1f} MB of JSON; the very first took {first.milliseconds:.0f} ms"
     waited = f"the limit is a write without them; a client waited {max(waits):.0f} ms at most"
     return [
         Row(f"{title}: one cell changed", "ms", changed, Target(Judged.MEDIAN, 20), note=note),
-        Row(f"{title}: the loop stands still", "ms", tuple(still), Target(Judged.WORST, 20)),
+        Row(f"{title}: the loop stands still", "ms", tuple(stalls), Target(Judged.WORST, 20)),
         Row(f"{title}: a write while {POLLERS} poll", "ms", tuple(polled), Target(Judged.RATIO, 3), tuple(alone), waited),
     ]
 
@@ -72,30 +72,33 @@ def _answered(reply: Reply) -> Reply:
 def _clients(
     socket: Path, path: str, count: int, pause: float
 ) -> Iterator[Callable[[list[float]], contextlib.AbstractContextManager[None]]]:
-    """Clients in a process of their own. They ask within the context that this gives, which adds their slowest answer (ms) to a list."""
+    """Start clients in a separate process, and yield a context manager.
+
+    The clients send requests while that context is active. On exit, it appends their highest latency in milliseconds to a list.
+    """
     spawn = multiprocessing.get_context("spawn")
-    ours, theirs = spawn.Pipe()
-    process = spawn.Process(target=_ask_when_told, args=(theirs, socket, path, count, pause), daemon=True)
+    parent_end, child_end = spawn.Pipe()
+    process = spawn.Process(target=_ask_when_told, args=(child_end, socket, path, count, pause), daemon=True)
     process.start()
-    theirs.close()  # so that the end of the process ends the pipe
+    child_end.close()  # The pipe then reports EOF when the child exits.
 
     @contextlib.contextmanager
-    def asking(slowest: list[float]) -> Iterator[None]:
-        ours.send("begin")
-        ours.recv()
+    def polling(slowest: list[float]) -> Iterator[None]:
+        parent_end.send("begin")
+        parent_end.recv()
         yield
-        ours.send("end")
-        slowest.append(ours.recv())
+        parent_end.send("end")
+        slowest.append(parent_end.recv())
 
     try:
-        yield asking
+        yield polling
     finally:
         process.terminate()
         process.join(10)
 
 
 def _ask_when_told(pipe: Connection, socket: Path, path: str, count: int, pause: float) -> None:
-    """The process: says when every client has had its first answer, and at the end how long the slowest took."""
+    """Run the clients. Signal once each has received a response, and finally send the highest latency."""
     wires, end, served = [Wire(socket) for _ in range(count)], threading.Event(), threading.Semaphore(0)
 
     def ask(wire: Wire) -> float:

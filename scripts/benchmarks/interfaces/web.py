@@ -1,7 +1,7 @@
-"""The web page in Debian's chromium: how soon a changed cell is painted, how soon the page is there, how long many changes take.
+"""Web page benchmark in Debian's Chromium: the time to paint a changed cell, to load the page and to render many changes.
 
-The page marks what it does with the browser's own clock (Performance API). A change is timed from when the agent took it into its store
-(its trace, CLOCK_MONOTONIC) to the frame in which it could be seen; both are of one machine, and wall times tie the two clocks together.
+The page records marks with the browser's clock (Performance API). A change is timed from the moment the agent stored it (agent
+trace, CLOCK_MONOTONIC) to the first frame that shows it. Both clocks run on one machine and are correlated through wall time.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ FRAME_MS = 1000 / 60
 CELLS_A_ROW = 5
 PAUSE_SECONDS = 0.4
 WINDOW_SECONDS = 1.0
-"""A new window keeps the browser busy with itself for a part of this."""
+"""The time allowed for the browser to finish setting up a new window."""
 VIEW = {"width": 1440, "height": 900}
 
 MARKS = "() => performance.getEntriesByType('mark').map(({name, startTime, detail}) => ({name, at: startTime, detail}))"
@@ -46,14 +46,14 @@ SCROLL = """async () => {
 
 
 def measure(quick: bool) -> list[Row]:
-    """A real agent's page, with cells that simulated members report over the wire: 200 LUNs on 16 nodes, and 1,000 on 32."""
+    """Measure a real agent's page with cells from simulated members: 200 LUNs on 16 nodes, and 1,000 LUNs on 32 nodes."""
     with chromium() as browser:
         return [*_small(browser, 15 if quick else 60, 5 if quick else 15), *_large(browser, 3 if quick else 8)]
 
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
-    """The browser, without a window."""
+    """Launch a headless browser."""
     program = shutil.which("chromium")
     assert program is not None, "there is no chromium: apt install chromium"
     with sync_playwright() as playwright:
@@ -66,7 +66,7 @@ def chromium() -> Iterator[Browser]:
 
 @contextlib.contextmanager
 def reported(luns: int, nodes: int) -> Iterator[tuple[Node, Callable[[int, int], None]]]:
-    """An agent to which the other members report over the wire, and what changes a cell of theirs."""
+    """Yield an agent that receives other members' health over the network, and a function that changes one of their cells."""
     with scratch() as directory:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
         node = cluster.nodes[0]
@@ -95,7 +95,7 @@ def _small(browser: Browser, rounds: int, loads: int) -> list[Row]:
 
 
 def _large(browser: Browser, loads: int) -> list[Row]:
-    """The other members are no processes: they stand in the agent's database, with the cells that they told last."""
+    """Measure a large cluster whose other members exist only as stored health in the agent's database."""
     luns, nodes = 1000, 32
     with scratch() as directory:
         cluster = Cluster(directory, 1, web=True, settings={"multipath": {"poll_interval_ms": NEVER_MS, "debounce_ms": 0}})
@@ -121,7 +121,7 @@ def _large(browser: Browser, loads: int) -> list[Row]:
 
 
 def open_page(browser: Browser, node: Node, luns: int) -> Page:
-    """A page that is logged in and has its rows."""
+    """Return a page that is logged in and has loaded its rows."""
     context = browser.new_context(viewport=VIEW)
     page = context.new_page()
     page.goto(str(node.ask("POST", "/v1/web/links").json["url"]))
@@ -131,20 +131,20 @@ def open_page(browser: Browser, node: Node, luns: int) -> Page:
 
 
 def _first_paints(browser: Browser, node: Node, luns: int, loads: int, rest: float = 0) -> tuple[float, ...]:
-    """From the start of the navigation to the frame with the rows, each in a browser context of its own, so with nothing cached."""
+    """Return the times from navigation to the first frame with rows. Each load uses a new browser context with an empty cache."""
     page = open_page(browser, node, luns)
     cookies = page.context.cookies()
     page.context.close()
-    found = []
+    times = []
     for _ in range(loads):
         context = browser.new_context(viewport=VIEW)
         context.add_cookies(cookies)  # type: ignore[arg-type]
         page = context.new_page()
         time.sleep(rest)
         page.goto(f"http://127.0.0.1:{node.web_port}/")
-        found.append(_mark(page, "matrix-first-paint")["at"])
+        times.append(_mark(page, "matrix-first-paint")["at"])
         context.close()
-    return tuple(found)
+    return tuple(times)
 
 
 def _mark(page: Page, name: str) -> Any:
@@ -152,27 +152,27 @@ def _mark(page: Page, name: str) -> Any:
 
 
 def _changes(page: Page, node: Node, change: Callable[[int, int], None], rounds: int, members: int, luns: int) -> tuple[float, ...]:
-    """One cell at a time; each is a cell of a row that is seen, and the agent's trace says when it had it."""
+    """Change one visible cell at a time, and return the latencies from the agent's trace entry to the painted frame."""
     traces = Traces([node])
     shift = time.time_ns() - time.monotonic_ns()
     origin = float(page.evaluate(ORIGIN))
-    found: list[float] = []
+    latencies: list[float] = []
     for number in range(rounds):
         traces.grown()
         page.evaluate(CLEAR)
         change(number % members, number * 7 % luns)
         painted = _mark(page, "matrix-painted")
-        entries = [ns for what, name, ns in traces.grown()[node.name] if what == "health" and name.startswith(f"m{number % members + 1}:")]
+        entries = [ns for kind, name, ns in traces.grown()[node.name] if kind == "health" and name.startswith(f"m{number % members + 1}:")]
         if not entries:
-            continue  # another member's change came between
-        found.append(origin + painted["at"] - (entries[0] + shift) / 1e6)
+            continue  # Another member's change arrived in between.
+        latencies.append(origin + painted["at"] - (entries[0] + shift) / 1e6)
         time.sleep(PAUSE_SECONDS)
-    say(f"web: {len(found)} of {rounds} changes timed, median {median(found):.0f} ms")
-    return tuple(found)
+    say(f"web: {len(latencies)} of {rounds} changes timed, median {median(latencies):.0f} ms")
+    return tuple(latencies)
 
 
 def _bursts(page: Page, change: Callable[[int, int], None], rounds: int) -> tuple[float, ...]:
-    """Answers of the agent, in which 1,000 cells are made others on the way; the page times the frame in which it shows them."""
+    """Rewrite the agent's responses so that 1,000 cells change, and return the frame times that the page measures."""
     degraded = False
 
     def altered(route: Route) -> None:
@@ -186,13 +186,13 @@ def _bursts(page: Page, change: Callable[[int, int], None], rounds: int) -> tupl
         route.fulfill(response=answer, json=body)
 
     page.route("**/v1/matrix?*changed_since*", altered)
-    found: list[float] = []
+    frame_times: list[float] = []
     for number in range(rounds):
         degraded = not degraded
         page.evaluate(CLEAR)
         change(0, number)
         wait_for("the frame is measured", lambda: page.evaluate(MEASURES), 30, every=0.02)
-        found.append(max(page.evaluate(MEASURES)))
+        frame_times.append(max(page.evaluate(MEASURES)))
         time.sleep(PAUSE_SECONDS)
     page.unroute("**/v1/matrix?*changed_since*")
-    return tuple(found)
+    return tuple(frame_times)

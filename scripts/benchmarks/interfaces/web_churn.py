@@ -1,7 +1,7 @@
-"""The page while cells keep changing: what a frame costs then, beside one without changes, and whether the tab's memory stays level.
+"""Web page benchmark under continuous changes: the cost of a frame with and without changes, and the tab's memory growth.
 
-Costs are the CPU time of the page's main thread as Chromium counts it (DevTools protocol, `Performance.getMetrics`). A page at rest draws
-no frames, so frames are compared while it scrolls; what the changes cost a page at rest is a row of its own.
+Cost is the CPU time of the page's main thread, as reported by `Performance.getMetrics` in the DevTools protocol. An idle page draws
+no frames, so frames are compared while the page scrolls. A separate result row shows the cost of changes on an idle page.
 """
 
 import contextlib
@@ -30,29 +30,29 @@ SCROLL = """async (milliseconds) => {
   grid.scrollTop = 0;
   return frames;
 }"""
-"""A row a frame, up and down over the first screens, where the rows are that change."""
+"""A script that scrolls one row per frame, up and down over the first screens, which contain the changing rows."""
 SHOWN = "() => performance.getEntriesByName('matrix-received').at(-1)?.detail"
 
 
 def measure(quick: bool) -> list[Row]:
-    """1,000 LUNs on 16 nodes."""
+    """Run the benchmark with 1,000 LUNs on 16 nodes."""
     luns, nodes = 1000, 16
     with chromium() as browser, reported(luns, nodes) as (node, change):
         return _rows(open_page(browser, node, luns), change, luns, nodes, quick)
 
 
 def _rows(page: Page, change: Callable[[int, int], None], luns: int, nodes: int, quick: bool) -> list[Row]:
-    """The rows of an open page. `change(member, lun)` turns one cell."""
+    """Return the result rows for an open page. `change(member, lun)` toggles one cell."""
     session = page.context.new_cdp_session(page)
     session.send("Performance.enable")
-    # The same 64 LUNs on all members: most changes are in sight, and the table stays of one kind however long it runs.
+    # Change the same 64 LUNs on all members, so that most changes are visible and the table stays comparable over a long run.
     cells = ((number % (nodes - 1), number % 64 * 7 % luns) for number in itertools.count())
 
     def step() -> None:
         change(*next(cells))
 
     with _changing(page, step):
-        _frame_ms(page, session)  # compiles what the rounds run
+        _frame_ms(page, session)  # Warm up the JavaScript compiler.
     calm, busy, heap, resting = [], [], [], []
     for _ in range(3 if quick else 10):
         page.wait_for_timeout(SETTLE_MS)
@@ -79,7 +79,7 @@ def _rows(page: Page, change: Callable[[int, int], None], luns: int, nodes: int,
 
 @contextlib.contextmanager
 def _changing(page: Page, step: Callable[[], None]) -> Iterator[None]:
-    """Cells change meanwhile, evenly spaced."""
+    """Change cells at a steady rate while the context is active."""
     done = threading.Event()
 
     def run() -> None:
@@ -100,7 +100,7 @@ def _changing(page: Page, step: Callable[[], None]) -> Iterator[None]:
 
 
 def _metrics(session: CDPSession) -> dict[str, float]:
-    return {each["name"]: each["value"] for each in session.send("Performance.getMetrics")["metrics"]}
+    return {metric["name"]: metric["value"] for metric in session.send("Performance.getMetrics")["metrics"]}
 
 
 def _frame_ms(page: Page, session: CDPSession) -> float:
@@ -110,7 +110,7 @@ def _frame_ms(page: Page, session: CDPSession) -> float:
 
 
 def _held_mb(session: CDPSession) -> float:
-    """What scripts and elements hold once the garbage is gone."""
+    """Return the MB used by scripts and DOM elements after garbage collection."""
     session.send("HeapProfiler.collectGarbage")
     usage = session.send("Runtime.getHeapUsage")
     return float(usage["usedSize"] + usage.get("embedderHeapUsedSize", 0)) / 1e6

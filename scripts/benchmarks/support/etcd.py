@@ -1,4 +1,4 @@
-"""etcd on loopback, to stand beside an edit: a put on one member, until the last member has applied it."""
+"""An etcd cluster on loopback, for comparison with edit latency: the time from a put until the last member has applied it."""
 
 import base64
 import contextlib
@@ -18,7 +18,7 @@ _MARK = base64.b64encode(b"mark").decode()
 
 
 class Etcd:
-    """Asked through its JSON gateway. A small key is put with the value and watched, so that telling of it costs etcd little."""
+    """A client of etcd's JSON gateway. It writes a small marker key with each value and watches only that, to keep notifications cheap."""
 
     def __init__(self, ports: list[int], stack: contextlib.ExitStack) -> None:
         self._clients = [stack.enter_context(_connection(port)) for port in ports]
@@ -29,11 +29,11 @@ class Etcd:
             watch.request("POST", "/v3/watch", json.dumps({"create_request": {"key": _MARK}}))
             self._watches.append(watch.getresponse())
             self._watches[-1].readline()
-        for _ in ports:  # connects each client
+        for _ in ports:  # Open each client's connection.
             self.round(1)
 
     def round(self, size: int) -> float:
-        """Put so many bytes on the next member in turn; the milliseconds until the last one tells of it."""
+        """Put `size` bytes on the next member in turn, and return the milliseconds until the last member reports the put."""
         self._rounds += 1
         client = self._clients[self._rounds % len(self._clients)]
         value = {"key": base64.b64encode(b"config").decode(), "value": base64.b64encode(os.urandom(size)).decode()}
@@ -54,7 +54,7 @@ class Etcd:
 
 @contextlib.contextmanager
 def etcd_cluster(count: int) -> Iterator[Etcd | None]:
-    """So many members with etcd's defaults, which have no encryption; None where it is not installed."""
+    """Start `count` members with etcd's default settings, which have no encryption. Yield None if etcd is not installed."""
     program = shutil.which("etcd")
     if program is None:
         yield None

@@ -1,4 +1,4 @@
-"""Members that are no processes: they stand in the database of a node, with the health that they told last, as after its restart."""
+"""Fake members that exist only in a node's database, with their last reported health, as after a restart of that node."""
 
 import asyncio
 import time
@@ -17,25 +17,25 @@ from store.replica.auth.members import Role
 
 
 def plant(node: Node, count: int, wwids: list[str]) -> None:
-    """Register so many members, each with a healthy map of two paths for every WWID, at a node that was made and never ran."""
-    with ThreadPoolExecutor(1) as thread:  # the caller's own may have an event loop
+    """Register `count` members on a node that was initialized but never started. Each has a healthy two-path map per WWID."""
+    with ThreadPoolExecutor(1) as thread:  # The caller's thread may already run an event loop.
         thread.submit(lambda: asyncio.run(_plant(node, count, wwids))).result()
 
 
 async def _plant(node: Node, count: int, wwids: list[str]) -> None:
-    async with planting(load(node.directory / "pathmesh.toml"), time.time()) as planted:
+    async with planting(load(node.directory / "pathmesh.toml"), time.time()) as seeder:
         streams: dict[str, bytes] = {}
         for number in range(1, count + 1):
             name = f"m{number}"
-            keys = planted.join(name, Role.OBSERVER)
-            stream = OwnStream(name, planted.actor(name), 1, keys.sign, boottime_ms())
+            keys = seeder.join(name, Role.OBSERVER)
+            stream = OwnStream(name, seeder.actor(name), 1, keys.sign, boottime_ms())
             stream.report([_cell(number, wwid) for wwid in wwids], boottime_ms())
             streams[name] = encode_stream(stream.stream)
-        await planted.database.save_streams(streams, (), time.time())
+        await seeder.database.save_streams(streams, (), time.time())
 
 
 def _cell(member: int, wwid: str) -> Cell:
-    """A healthy map of two paths."""
+    """Return the cell of a healthy map with two paths."""
     ports = ((f"0x2100000e1e00{member:02x}{fabric:02x}", f"0x50014380242b{fabric:02x}01") for fabric in (1, 2))
     paths = [PathIdentity(PathKind.FC, *ends).text() for ends in ports]
     detail = MapDetail(

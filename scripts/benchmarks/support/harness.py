@@ -1,4 +1,4 @@
-"""What the benchmarks share: a cluster in a directory of its own, a lean HTTP client, traces, and the cost of a process."""
+"""Shared benchmark tools: temporary clusters, a low-overhead HTTP client, trace readers and process resource meters."""
 
 import contextlib
 import ctypes
@@ -18,19 +18,19 @@ from typing import Any
 from scripts.cluster.nodes import Cluster, Node, running, wait_for
 
 PATIENCE_SECONDS = 120.0
-"""What comes by itself may take so long: other work on the machine must not end a measurement."""
+"""The timeout of all waits. It is generous so that other load on the machine does not abort a measurement."""
 Entry = tuple[str, str, int]
-"""What, name, CLOCK_MONOTONIC nanoseconds: one line of a node's trace."""
+"""One entry of a node's trace: kind, name and CLOCK_MONOTONIC time in nanoseconds."""
 
 
 def say(text: str) -> None:
-    """Progress, on stderr."""
+    """Print a progress message to stderr."""
     print(f"bench: {text}", file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
 def scratch() -> Iterator[Path]:
-    """A new temporary directory, removed at the end. Its path is short: a unix socket's name has 107 bytes."""
+    """Yield a temporary directory and remove it afterwards. The path is short because Unix socket paths are limited to 107 bytes."""
     directory = Path(tempfile.mkdtemp(prefix="pathmesh-bench-"))
     try:
         yield directory
@@ -40,18 +40,18 @@ def scratch() -> Iterator[Path]:
 
 @contextlib.contextmanager
 def hostless(count: int, *, relayed: bool = False) -> Iterator[Cluster]:
-    """A started cluster of agents without multipathd, with the product's own intervals."""
+    """Yield a running cluster of agents that have no multipathd and use the default intervals."""
     own = {"multipath": {"poll_interval_ms": 10_000, "debounce_ms": 2_000}}
     with scratch() as directory, running(Cluster(directory, count, relayed=relayed, settings=own), hosts=False) as cluster:
         yield cluster
 
 
-# -- asking -----------------------------------------------------------------------------------------------------------
+# -- requests ---------------------------------------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """An answer, when the request was handed over and when the answer's last byte was read (CLOCK_MONOTONIC nanoseconds)."""
+    """An HTTP response, with the times at which the request was sent and the last byte was read (CLOCK_MONOTONIC nanoseconds)."""
 
     status: int
     etag: str
@@ -65,9 +65,9 @@ class Reply:
 
 
 class Wire:
-    """A connection to a node's local socket, opened by the first request and kept while it is in use.
+    """A persistent HTTP connection to a node's local socket, opened by the first request.
 
-    One `sendall` a request, so that the client adds as little as it can. Ask something before what is timed: a new connection costs too.
+    Each request is a single `sendall`, to minimize client overhead. Send a request before timing starts, because connecting takes time too.
     """
 
     def __init__(self, path: Path) -> None:
@@ -76,7 +76,7 @@ class Wire:
         self._buffer = bytearray(1 << 20)
 
     def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Reply:
-        """One request, made ready before the clock starts."""
+        """Send one request and return the response. The request is encoded before the clock starts."""
         data = json.dumps(body).encode() if body is not None else b""
         lines = [f"{method} {path} HTTP/1.1", "host: localhost", *(f"{k}: {v}" for k, v in (headers or {}).items())]
         if data:
@@ -87,21 +87,21 @@ class Wire:
         began = time.monotonic_ns()
         connection.sendall(request)
         chunks: list[bytes] = []
-        head, length, got = b"", 0, 0
-        while not head or got < length:
+        head, length, received = b"", 0, 0
+        while not head or received < length:
             count = connection.recv_into(view)
             if not count:
                 raise ConnectionResetError("the agent closed the connection")
             chunk = bytes(view[:count])
             if not head:
                 chunk = b"".join((*chunks, chunk))
-                head, found, chunk = chunk.partition(b"\r\n\r\n")
-                if not found:
+                head, separator, chunk = chunk.partition(b"\r\n\r\n")
+                if not separator:
                     chunks, head = [head], b""
                     continue
                 chunks, length = [], _length(head)
             chunks.append(chunk)
-            got += len(chunk)
+            received += len(chunk)
         ended = time.monotonic_ns()
         fields = dict(line.split(": ", 1) for line in head.decode().lower().split("\r\n")[1:])
         return Reply(int(head[9:12]), fields.get("etag", ""), b"".join(chunks), began, ended)
@@ -112,7 +112,7 @@ class Wire:
             self._socket = None
 
     def _connected(self) -> socket.socket:
-        """The connection, made anew if the agent has ended it, as it does with one that says nothing for a minute."""
+        """Return the connection, reconnecting if the agent has closed it. The agent closes connections that are idle for a minute."""
         if self._socket is not None and _ended(self._socket):
             self.close()
         if self._socket is None:
@@ -123,7 +123,7 @@ class Wire:
 
 
 def _ended(connection: socket.socket) -> bool:
-    """Whether the other side has closed the connection: between two requests there is nothing else to read."""
+    """Return whether the peer has closed the connection. Between requests, only EOF can make the socket readable."""
     return bool(select.select([connection], [], [], 0)[0])
 
 
@@ -135,58 +135,58 @@ def _length(head: bytes) -> int:
 
 
 class Traces:
-    """What the nodes' traces grew by since last looked at. Asked between measurements only."""
+    """An incremental reader of the nodes' traces. Use it only between measurements."""
 
     def __init__(self, nodes: list[Node]) -> None:
         self._nodes = nodes
         self._cursors = dict.fromkeys((n.name for n in nodes), 0)
 
     def grown(self) -> dict[str, list[Entry]]:
-        """The new entries of each node, oldest first."""
-        found = {}
+        """Return the new entries of each node, oldest first."""
+        new_entries = {}
         for node in self._nodes:
             entries = node.get(f"/v1/trace?after={self._cursors[node.name]}")["entries"]
             if entries:
                 self._cursors[node.name] = entries[-1]["cursor"]
-            found[node.name] = [(e["what"], e["name"], e["monotonic_ns"]) for e in entries]
-        return found
+            new_entries[node.name] = [(e["what"], e["name"], e["monotonic_ns"]) for e in entries]
+        return new_entries
 
     def wait_quiet(self, milliseconds: int) -> dict[str, list[Entry]]:
-        """Until nothing has moved anywhere for so long; what grew until then."""
-        found: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
+        """Wait until no trace has grown for `milliseconds`, and return the entries read until then."""
+        collected: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
 
         def quiet() -> bool:
-            self._add(found)
+            self._add(collected)
             time.sleep(milliseconds / 1000)
-            return not self._add(found)
+            return not self._add(collected)
 
         wait_for("the cluster is quiet", quiet, PATIENCE_SECONDS, every=0)
-        return found
+        return collected
 
     def wait_stamps(self, what: str, name: str) -> dict[str, int]:
-        """When the entry became true on each node (nanoseconds), once it has on all."""
-        found: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
+        """Wait until all nodes have traced the entry, and return each node's timestamp in nanoseconds."""
+        collected: dict[str, list[Entry]] = {node.name: [] for node in self._nodes}
 
         def stamps() -> dict[str, int]:
-            self._add(found)
-            return {node: at for node, entries in found.items() for kind, entry, at in entries if (kind, entry) == (what, name)}
+            self._add(collected)
+            return {node: at for node, entries in collected.items() for kind, entry, at in entries if (kind, entry) == (what, name)}
 
-        wait_for(f"{what} {name} is on all nodes", lambda: len(stamps()) == len(found), PATIENCE_SECONDS)
+        wait_for(f"{what} {name} is on all nodes", lambda: len(stamps()) == len(collected), PATIENCE_SECONDS)
         return stamps()
 
-    def _add(self, found: dict[str, list[Entry]]) -> bool:
-        """Whether anything grew."""
-        grown = self.grown()
-        for node, entries in grown.items():
-            found[node] += entries
-        return any(grown.values())
+    def _add(self, collected: dict[str, list[Entry]]) -> bool:
+        """Append the new entries to the given lists, and return whether there were any."""
+        new_entries = self.grown()
+        for node, entries in new_entries.items():
+            collected[node] += entries
+        return any(new_entries.values())
 
 
 # -- cost -------------------------------------------------------------------------------------------------------------
 
 
 def cpu_seconds(pid: int) -> float:
-    """User and system time that the process has used, in all threads that it has or had (clock_getcpuclockid(3))."""
+    """Return the process's user and system time, including threads that have exited (see clock_getcpuclockid(3))."""
     clock = ctypes.c_int()
     if error := ctypes.CDLL(None).clock_getcpuclockid(pid, ctypes.byref(clock)):
         raise OSError(error, f"no CPU clock of process {pid}: {os.strerror(error)}")
@@ -194,13 +194,13 @@ def cpu_seconds(pid: int) -> float:
 
 
 def rss_mb(pid: int) -> float:
-    """Resident memory in MB (proc_pid_status(5), VmRSS)."""
+    """Return the resident memory in MB (proc_pid_status(5), VmRSS)."""
     line = next(line for line in Path(f"/proc/{pid}/status").read_text().splitlines() if line.startswith("VmRSS:"))
     return int(line.split()[1]) * 1024 / 1e6
 
 
 class CpuMeter:
-    """CPU seconds a minute of the nodes' processes (`agent` or `host`) since it was made."""
+    """A meter of the CPU time that the nodes' `agent` or `host` processes have used since its creation."""
 
     def __init__(self, nodes: list[Node], what: str = "agent") -> None:
         self._pids = {node.name: getattr(node, what).pid for node in nodes}
@@ -208,6 +208,6 @@ class CpuMeter:
         self._began = time.monotonic()
 
     def per_minute(self) -> dict[str, float]:
-        """By node."""
+        """Return the CPU seconds per minute for each node."""
         minutes = (time.monotonic() - self._began) / 60
         return {name: (cpu_seconds(pid) - self._start[name]) / minutes for name, pid in self._pids.items()}

@@ -1,4 +1,4 @@
-"""Many members in one process: whole engines over real ZeroMQ transports that join as any node does, with neither hosts nor databases."""
+"""Many members in one process: real engines on real ZeroMQ transports that join normally, but have no host or database."""
 
 import asyncio
 import random
@@ -32,7 +32,7 @@ TELL_SECONDS = 1.0
 
 
 class Memory:
-    """The log of a member that will never start again."""
+    """An edit log that stores nothing, for a member that is never restarted."""
 
     async def commit_edits(self, batch: Iterable[SignedEdit]) -> int:
         return time.monotonic_ns()
@@ -48,7 +48,7 @@ class CrowdMember:
     cells: list[Cell] = field(default_factory=list)
 
     def change(self, index: int) -> None:
-        """Let one map lose a path, or get it back."""
+        """Toggle one map between healthy and degraded with a failed path."""
         cell = self.cells[index]
         degraded = cell.state != "degraded"
         paths = dict(cell.detail["paths"]) | {"failed": int(degraded)}
@@ -63,22 +63,22 @@ class CrowdMember:
 
 
 def crowd(pipe: Connection, token: str, listens: list[str], pattern: str, maps: int) -> None:
-    """The process: members named `m1` …, each reporting the maps that the node `pattern` reports, once it reports so many.
+    """Run members named `m1`, `m2`, …, each reporting a copy of the maps of the node `pattern`, once that node reports `maps` maps.
 
-    Tells how many cells its members hold whenever it is more, and "ready" when every member has every other one's. Then each
-    (member, index) that comes is one change; None ends it.
+    The process sends the members' total cell count whenever it grows, and "ready" once all members have each other's cells. After
+    that, each received (member, index) pair changes one cell, and None stops the process.
     """
     try:
         asyncio.run(_crowd(pipe, JoinToken.parse(token), listens, pattern, maps))
-    except (TimeoutError, KeyboardInterrupt) as fault:
-        sys.exit(f"crowd: {fault!r}")
+    except (TimeoutError, KeyboardInterrupt) as error:
+        sys.exit(f"crowd: {error!r}")
 
 
 async def _crowd(pipe: Connection, token: JoinToken, listens: list[str], pattern: str, maps: int) -> None:
     members = [await _join(token, f"m{number}", listen) for number, listen in enumerate(listens, 1)]
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(member.runner.run()) for member in members]
-        teller = group.create_task(_tell(pipe, members))
+        progress_task = group.create_task(_tell(pipe, members))
         for member in members:
             member.cells = await _maps(member, pattern, maps)
         for member in members:
@@ -86,19 +86,19 @@ async def _crowd(pipe: Connection, token: JoinToken, listens: list[str], pattern
         for member in members:
             for number in range(1, len(members) + 1):
                 await _maps(member, f"m{number}", maps)
-        teller.cancel()
+        progress_task.cancel()
         pipe.send("ready")
         done = asyncio.Event()
 
-        def asked() -> None:
-            order: Any = pipe.recv()
-            if order is None:
+        def on_command() -> None:
+            command: Any = pipe.recv()
+            if command is None:
                 done.set()
             else:
-                member, index = order
+                member, index = command
                 members[member].change(index)
 
-        asyncio.get_running_loop().add_reader(pipe.fileno(), asked)
+        asyncio.get_running_loop().add_reader(pipe.fileno(), on_command)
         await done.wait()
         for task in tasks:
             task.cancel()
@@ -108,25 +108,25 @@ async def _crowd(pipe: Connection, token: JoinToken, listens: list[str], pattern
 
 
 async def _tell(pipe: Connection, members: list[CrowdMember]) -> None:
-    """Who waits for the crowd sees by this that it gets on, however slow the machine is."""
-    told = 0
+    """Report the cell count whenever it grows, so that the parent can distinguish a slow machine from a stall."""
+    reported = 0
     while True:
-        held = sum(len(stream.entries) for member in members for stream in member.runner.engine.exchange.streams.values())
-        if held > told:
-            pipe.send(held)
-            told = held
+        cell_count = sum(len(stream.entries) for member in members for stream in member.runner.engine.exchange.streams.values())
+        if cell_count > reported:
+            pipe.send(cell_count)
+            reported = cell_count
         await asyncio.sleep(TELL_SECONDS)
 
 
 async def _maps(member: CrowdMember, node: str, least: int) -> list[Cell]:
-    """The healthy maps of a node, once the member knows so many."""
+    """Wait until the member knows at least `least` healthy maps of `node`, and return them."""
     while True:
         member.moved.clear()
         stream = member.runner.engine.exchange.streams.get(node)
         if stream is not None and len(stream.entries) >= least:
-            found = [cell.whole() for cell in stream.cells() if cell.kind == MULTIPATH_MAP and cell.state == "healthy"]
-            if len(found) >= least:
-                return found
+            cells = [cell.whole() for cell in stream.cells() if cell.kind == MULTIPATH_MAP and cell.state == "healthy"]
+            if len(cells) >= least:
+                return cells
         await member.moved.wait()
 
 
@@ -134,9 +134,9 @@ async def _join(token: JoinToken, name: str, listen: str) -> CrowdMember:
     keys, actor = NodeKeys.generate(), secrets.token_bytes(ACTOR_BYTES)
     request = request_of(token, name, actor, keys, advertised(listen, None))
     reply = await request_join(token, request, JOIN_SECONDS)
-    known = tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)
+    peers = tuple(Member(m.name, m.actor, m.curve_key, m.signing_key, m.endpoint, Role.OBSERVER, MemberState.JOINED) for m in reply.members)
     engine = Engine(
-        Identity(name, actor, 1, secrets.token_bytes(16), keys.sign, verify, known),
+        Identity(name, actor, 1, secrets.token_bytes(16), keys.sign, verify, peers),
         Replica(reply.cluster, verify, ()),
         {},
         random.Random(secrets.randbits(64)),

@@ -1,4 +1,4 @@
-"""The table of a run: percentiles, targets, verdicts, and their text and JSON."""
+"""The result table of a benchmark run: percentiles, targets and verdicts, as text and JSON."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -8,7 +8,7 @@ from typing import Any
 
 
 class Judged(Enum):
-    """What of a row is held against its target."""
+    """The statistic of a row that is compared with its target."""
 
     RATIO = "median / limit"
     MEDIAN = "median"
@@ -19,7 +19,7 @@ class Judged(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A bound: the most for all but a share, of which it is the least."""
+    """A bound on a statistic. It is a lower bound for `SHARE` and an upper bound otherwise."""
 
     judged: Judged = Judged.NOTHING
     bound: float = 0.0
@@ -27,7 +27,7 @@ class Target:
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One measured thing. `values` in `unit`; `limit` holds the raw limit's rounds of the same run, in the same unit, or nothing."""
+    """One measurement. `values` are in `unit`. `limit` optionally holds the raw limit's rounds from the same run, in the same unit."""
 
     name: str
     unit: str
@@ -42,12 +42,12 @@ class Row:
 
     @property
     def ratio(self) -> float | None:
-        """How many times the limit's median the own median is; None without a limit."""
+        """The row's median divided by the limit's median, or None if there is no limit."""
         return self.median / median(self.limit) if self.limit else None
 
     @property
     def judged(self) -> float | None:
-        """The figure that the target is about; None if nothing is."""
+        """The value that is compared with the target, or None if there is no target."""
         match self.target.judged:
             case Judged.RATIO:
                 return self.ratio
@@ -62,7 +62,7 @@ class Row:
 
     @property
     def holds(self) -> bool | None:
-        """Whether the target is met; None without one."""
+        """Whether the target is met, or None if there is no target."""
         figure = self.judged
         if figure is None:
             return None
@@ -70,13 +70,13 @@ class Row:
 
 
 def percentile(values: Iterable[float], share: float) -> float:
-    """The value below which `share` of them lie, counted as the limit does: the one at position `n * share` of the sorted ones."""
+    """Return the sorted value at index `n * share`, which is how `limit.py` computes percentiles."""
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(len(ordered) * share))]
 
 
 def target_text(row: Row) -> str:
-    """The target as people read it."""
+    """Format the row's target for display."""
     bound = _number(row.target.bound)
     match row.target.judged:
         case Judged.RATIO:
@@ -92,7 +92,7 @@ def target_text(row: Row) -> str:
 
 
 def table(rows: Sequence[Row]) -> str:
-    """Aligned plain text, one line a row, notes below."""
+    """Format the rows as an aligned text table, followed by their notes."""
     head = ("what", "n", "median", "p99", "max", "limit", "ratio", "target", "")
     lines = [head, *(_cells(row) for row in rows)]
     widths = [max(len(line[column]) for line in lines) for column in range(len(head))]
@@ -109,7 +109,7 @@ def table(rows: Sequence[Row]) -> str:
 
 
 def rows_json(rows: Iterable[Row]) -> list[dict[str, Any]]:
-    """The same for programs."""
+    """Return the rows as JSON-compatible data."""
     return [
         {
             "name": row.name,
@@ -146,7 +146,7 @@ def _cells(row: Row) -> tuple[str, ...]:
 
 
 def _number(value: float) -> str:
-    """Three digits that count, no exponent."""
+    """Format a number with about three significant digits and no exponent."""
     if value == int(value) and abs(value) < 1e6:
         return str(int(value))
     if abs(value) >= 100:
