@@ -1,1 +1,1 @@
-"""Golden files: data as this version writes it, kept for ever, so that every later version can prove that it still reads it."""
+"""Generators of golden files: data in this version's formats, kept permanently so that later versions can prove they still read it."""

@@ -1,4 +1,4 @@
-"""Makes the golden files of this version, where there are none yet. What is there already is never touched.
+"""Command that creates the missing golden files of this version. Existing files are never modified.
 
     python -m scripts.golden database [DIRECTORY]
     python -m scripts.golden frames [DIRECTORY]
@@ -12,13 +12,19 @@
     python -m scripts.golden reconfigure [DIRECTORY]
     python -m scripts.golden disks [DIRECTORY]
 
-The first makes `database-REVISION` in the directory (default tests/data/golden): a node's database of the present schema. The second makes
-what nodes of this protocol version send and sign: frames, edits, health heads and snapshots. The third makes the cells in which they tell
-what they see, and what users are shown of them. The fourth makes what a node leaves on its host to know it again, the fifth what
-feature level 3 stores, the sixth a backup and the files of a restore, the seventh what is kept of the last alert, the eighth of
-another node's health.
-`namespaces` makes the record of the NVMe namespaces that a node expects, and `reconfigure` the record of the last `reconfigure`.
-`disks` makes the record of a LUN's disk and the values of its acceptances.
+DIRECTORY defaults to tests/data/golden. The commands create:
+
+- `database`: `database-REVISION`, a node's database in the current schema.
+- `frames`: the frames, edits, health heads and snapshots of this protocol version.
+- `cells`: health cells and the documents that users see for them.
+- `notes`: the files by which a node recognizes its own changes to its host.
+- `trust`: the data that feature level 3 stores.
+- `backups`: a backup and the files of a restore.
+- `alerts`: the record of the last alert.
+- `health`: the stored health of another node.
+- `namespaces`: the record of the NVMe namespaces that a node expects.
+- `reconfigure`: the record of the last `reconfigure`.
+- `disks`: the record of a LUN's disk and the values of its acceptances.
 """
 
 import asyncio
@@ -58,11 +64,11 @@ DIRECTORIES: dict[str, Callable[[], Iterator[tuple[str, bytes]]]] = {
     HEADS: head_files,
     SNAPSHOTS: snapshot_files,
 }
-"""What is made in which directory."""
+"""The generator of each directory's files."""
 
 
 def database(directory: Path) -> None:
-    """Make the golden database of the present schema, if it is not there."""
+    """Create the golden database of the current schema, unless it exists."""
     target = directory / f"database-{REVISION}"
     if target.exists():
         print(f"{target}: there already, left as it is")
@@ -73,7 +79,7 @@ def database(directory: Path) -> None:
 
 
 def files(directory: Path, directories: Mapping[str, Callable[[], Iterator[tuple[str, bytes]]]]) -> None:
-    """Make those files of the golden directories that are not there."""
+    """Create the files that are missing from the golden directories."""
     for name, contents in directories.items():
         target = directory / name
         target.mkdir(parents=True, exist_ok=True)
@@ -84,18 +90,18 @@ def files(directory: Path, directories: Mapping[str, Callable[[], Iterator[tuple
 
 
 def sum_up(directory: Path) -> None:
-    """Write down the hash of each file that has none yet, as sha256sum(1) does: by that a later change of it is noticed."""
+    """Record the checksum of each new file in sha256sum(1) format, so that later modifications are detected."""
     sums = directory / SUMS
     lines = sums.read_text().splitlines() if sums.exists() else []
-    known = {line.partition("  ")[2] for line in lines}
+    recorded = {line.partition("  ")[2] for line in lines}
     for path in sorted(directory.glob("*/*")):
-        if (name := str(path.relative_to(directory))) not in known:
+        if (name := str(path.relative_to(directory))) not in recorded:
             lines.append(f"{hashlib.sha256(path.read_bytes()).hexdigest()}  {name}")
     sums.write_text("".join(f"{line}\n" for line in lines))
 
 
 def main(arguments: Sequence[str]) -> None:
-    """Make the golden files of one sort."""
+    """Create the golden files of one kind."""
     directory = Path(arguments[1]) if len(arguments) == 2 else DIRECTORY
     match arguments:
         case ["database"] | ["database", _]:

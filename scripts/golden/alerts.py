@@ -1,4 +1,4 @@
-"""What a node keeps of the last alert, and tells the others."""
+"""Golden files for the record of the last alert, as a node stores it and reports it to its peers."""
 
 from collections.abc import Iterator
 
@@ -11,7 +11,7 @@ from store.codes.maps import PATH_FAILED
 
 
 def alert_files() -> Iterator[tuple[str, bytes]]:
-    """Name and content of each file."""
+    """Yield the name and content of each file."""
     trouble = Trouble(finding(PATH_FAILED, about=About.LUN, ids=["3600a"], nodes=["n2"]), Paths(1, 2))
     sent = Sent(7, "n1", 1_700_000_000, Watch(0).look([trouble], {}, 0, healthy=False).hashes)
     yield "record.json", msgspec.json.encode(sent)

@@ -1,4 +1,4 @@
-"""A backup of a node with one LUN. Its keys are made for it, and belong to no cluster."""
+"""Golden backup of a node with one LUN. Its keys are generated for the file and belong to no real cluster."""
 
 import asyncio
 import tempfile
@@ -18,7 +18,7 @@ _GOLDEN_BACKUP = Path(__file__).parents[2] / "tests/data/golden/backups-1/0002.b
 
 
 def backup_files() -> Iterator[tuple[str, bytes]]:
-    """Name and content of the file."""
+    """Yield the name and content of the backup file."""
     with tempfile.TemporaryDirectory() as name:
         directory, plain = Path(name), Settings()
         node = replace(plain.node, state_dir=directory / "state", keys_dir=directory / "keys")

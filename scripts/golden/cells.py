@@ -1,7 +1,7 @@
-"""The cells that a node makes of what it sees, and what users are shown of them.
+"""Golden files for health cells and the documents that users see for them.
 
-A file is a line with the cell as JSON, in the order in which it is sent and stored, and lines with the documents that are made of it: as
-its own node shows it, and as every other one does.
+The first line of a file is the cell as JSON, with its fields in the order in which they are sent and stored. The remaining lines
+are the documents derived from the cell, first on the reporting node and then on its peers.
 """
 
 import asyncio
@@ -40,47 +40,47 @@ PORTS = ("fc:0x2100000e1e000101>0x50014380242b0101", "fc:0x2100000e1e000102>0x50
 
 
 class Facts(NoFacts):
-    """A host with an iSCSI session behind each disk that is no other one."""
+    """Host facts that report an iSCSI session for every disk of no other transport."""
 
     def iscsi_portal(self, dev: str) -> IscsiPortal | None:
         return IscsiPortal("10.0.2.10", 3260, 1)
 
 
 def fibre(fabric: int, **words: str) -> Path:
-    """A path through one of the two fabrics."""
+    """Return a Fibre Channel path through one of the two fabrics."""
     names = {"host_wwpn": f"0x2100000E1E0001{fabric:02x}", "target_wwpn": f"0x50014380242b{fabric:02x}01", "lun_hex": "0x0001"}
-    usual = {"dev": f"sd{'-ab'[fabric]}", "dev_t": "8:0", "dm_st": "active", "dev_st": "running", "chk_st": "ready", **names}
-    return msgspec.convert({"pri": 50, **usual, **words}, Path)
+    defaults = {"dev": f"sd{'-ab'[fabric]}", "dev_t": "8:0", "dm_st": "active", "dev_st": "running", "chk_st": "ready", **names}
+    return msgspec.convert({"pri": 50, **defaults, **words}, Path)
 
 
 FAILED = {"dm_st": "failed", "chk_st": "faulty"}
 
 
 def a_map(*paths: Path, wwid: str = LUN, **words: Any) -> Map:
-    """A map with each path in its own group."""
+    """Return a map with each path in its own group."""
     groups = tuple(PathGroup(group=number, paths=(path,)) for number, path in enumerate(paths, 1))
-    usual = {"name": wwid, "sysfs": "dm-3", "queueing": "-", "dm_st": "active", "vend": "PURE", "prod": "FlashArray", "path_faults": 2}
-    return Map(uuid=wwid, path_groups=groups, **{**usual, **words})
+    defaults = {"name": wwid, "sysfs": "dm-3", "queueing": "-", "dm_st": "active", "vend": "PURE", "prod": "FlashArray", "path_faults": 2}
+    return Map(uuid=wwid, path_groups=groups, **{**defaults, **words})
 
 
 def a_view(*maps: Map, now: float = 0.0, **more: Any) -> HostView:
-    """What one poll sees, of a node that is to have the LUN."""
+    """Return the input of one poll on a node that is expected to have the LUN."""
     model = Model(settings=OwnDefaults(learn_window_seconds=0), luns={LUN: Lun(LUN, alias="db-main")}, empty=False)
     expected = {LUN: ExpectedNodes(frozenset({"n1", "n2"}), "explicit")}
     return replace(HostView("n1", now, WALL + now, model, expected, Topology(maps), sizes={LUN: 2**36}), **more)
 
 
 def polled(*views: HostView, baseline: Baseline | None = None) -> Cell:
-    """The first cell of the last of these polls."""
-    memory, known = Memory(), {LUN: baseline} if baseline else {}
-    found = derive(views[0], memory, known)
+    """Run the polls in order, and return the first cell of the last poll."""
+    memory, baselines = Memory(), {LUN: baseline} if baseline else {}
+    derived = derive(views[0], memory, baselines)
     for view in views[1:]:
-        found = derive(view, found.memory, found.baselines)
-    return found.cells[0]
+        derived = derive(view, derived.memory, derived.baselines)
+    return derived.cells[0]
 
 
 def maps() -> Iterator[tuple[str, Cell]]:
-    """A map in every state, and with everything that is told of one."""
+    """Yield map cells that cover every state and every reported field."""
     both = a_map(fibre(1), fibre(2), name="db-main")
     learned = Baseline(PORTS)
     yield "map-healthy", polled(a_view(both))
@@ -98,28 +98,29 @@ def maps() -> Iterator[tuple[str, Cell]]:
     sessions = [
         Path(dev=dev, host_adapter="10.0.2.5", target_wwnn=IQN, dm_st="active", dev_st="running", chk_st="ghost") for dev in ("sda", "sdb")
     ]
-    seen = {LUN: Seen(LUN, {"sda": "1:0:0:1"}, True, "PURE", "FlashArray", 2**36, frozenset({"1G", "2G"}), frozenset({"x"}))}
-    yield "map-iscsi", polled(a_view(a_map(*sessions), facts=Facts(), seen=seen, sizes={}))
+    lun_paths = {LUN: Seen(LUN, {"sda": "1:0:0:1"}, True, "PURE", "FlashArray", 2**36, frozenset({"1G", "2G"}), frozenset({"x"}))}
+    yield "map-iscsi", polled(a_view(a_map(*sessions), facts=Facts(), seen=lun_paths, sizes={}))
 
 
 def subsystems() -> Iterator[tuple[str, Cell]]:
-    """Native NVMe: one that is served by both its controllers, one that lost a controller, one that is gone."""
+    """Yield native NVMe cells: a subsystem with both controllers, one that lost a controller, and a missing one."""
     ports = ("nvme:tcp:10.0.1.5>10.0.1.10:4420", "nvme:tcp:10.0.2.5>10.0.2.10:4420")
 
-    def found(state: str, *more: str) -> Subsystem:
+    def make_subsystem(state: str, *more: str) -> Subsystem:
         controllers = tuple(
-            Controller(f"nvme{n}", port, "tcp", each) for n, (port, each) in enumerate(zip(ports, ("live", state), strict=True))
+            Controller(f"nvme{n}", port, "tcp", controller_state)
+            for n, (port, controller_state) in enumerate(zip(ports, ("live", state), strict=True))
         )
         namespaces = (Namespace(1, "eui.01", 2**36, {"nvme0": "optimized", "nvme1": more[0] if more else "inaccessible"}),)
         return Subsystem(NQN, "FlashArray  ", " SN1", "6.4", "numa", controllers, namespaces)
 
-    for name, seen in (("healthy", [found("live", "")]), ("lost", [found("dead")]), ("missing", [])):
-        [cell] = observe_nvme(seen, {NQN: Baseline(ports)}, {}, 0.0, WALL).cells
+    for name, present in (("healthy", [make_subsystem("live", "")]), ("lost", [make_subsystem("dead")]), ("missing", [])):
+        [cell] = observe_nvme(present, {NQN: Baseline(ports)}, {}, 0.0, WALL).cells
         yield f"nvme-{name}", cell
 
 
 def applies() -> Iterator[tuple[str, Cell]]:
-    """How an apply came out."""
+    """Yield cells for apply outcomes."""
     failed = ApplyError("wwid-create-failed", "no map of it", "multipath -v3", WALL, 3, LUN)
     note = ApplyError("prune-deferred", "in use", since=WALL)
     clock = {"00ff": 7, "01": 2**40}
@@ -128,21 +129,21 @@ def applies() -> Iterator[tuple[str, Cell]]:
 
 
 def storages() -> Iterator[tuple[str, Cell]]:
-    """Volume groups, and iSCSI sessions."""
+    """Yield cells for volume groups and iSCSI sessions."""
     storage, model = Storage("vms", "lvm", options={"vgname": "vg0"}), Model(luns={LUN: Lun(LUN)})
     group = VolumeGroup("vg0", "u1", 2**36, 2**30, 1, 4)
     devices = (Device("/dev/dm-3", "253:3", "map", LUN, True, True, False, "vg0", "u1"),)
     whole = Known(Report(devices, (group,)), "lvm-failed", {"u1": ("a", "b")})
-    for name, known in (("whole", whole), ("missing", Known(Report())), ("never-asked", Known())):
-        yield f"group-{name}", group_cell(storage, model, known, WALL)
+    for name, context in (("whole", whole), ("missing", Known(Report())), ("never-asked", Known())):
+        yield f"group-{name}", group_cell(storage, model, context, WALL)
     target = Target(IQN, ("10.0.1.10:3260", "10.0.2.10:3260"), ("default", "eth1"))
-    there = {(IQN, "10.0.1.10:3260", "default"): 1}
-    yield "sessions", IscsiLogins(asyncio.Event(), float).cell(Storage("san", "iscsi"), target, there, WALL)
+    sessions = {(IQN, "10.0.1.10:3260", "default"): 1}
+    yield "sessions", IscsiLogins(asyncio.Event(), float).cell(Storage("san", "iscsi"), target, sessions, WALL)
     yield "group-not-looked-at", not_seen(group_cell(storage, model, whole, WALL), "storages-not-looked-at")
 
 
 def nodes() -> Iterator[tuple[str, Cell]]:
-    """What nodes tell of themselves."""
+    """Yield the cells in which nodes report their own state."""
     visible = [VisibleLun(wwid=OTHER, vendor="LAB", product="SANDISK1", size_bytes=2**26, paths=2)]
     yield "facts-running", facts_cell(DaemonFacts("running", 77, "idle", (0, 9, 4)), (), visible, WALL)
     yield "facts-down", facts_cell(DaemonFacts("down"), ("module-missing",), [], WALL)
@@ -150,23 +151,23 @@ def nodes() -> Iterator[tuple[str, Cell]]:
 
 
 def shown(cell: Cell) -> Iterator[object]:
-    """The documents that are made of a cell."""
-    for held in (cell, pack(cell)):
-        found = show_cell(held, Reporter.FRESH, expected=True, settled=True)
-        assert found is not None
-        yield cell_json(found.whole(), 7)
+    """Yield the documents derived from a cell."""
+    for variant in (cell, pack(cell)):
+        effective = show_cell(variant, Reporter.FRESH, expected=True, settled=True)
+        assert effective is not None
+        yield cell_json(effective.whole(), 7)
         if cell.kind in (MULTIPATH_MAP, NVME_SUBSYSTEM):
-            yield map_json(held.whole())
-            yield brief_cell(found)
+            yield map_json(variant.whole())
+            yield brief_cell(effective)
         if cell.kind == MULTIPATH_APPLY:
-            yield apply_json(held)
+            yield apply_json(variant)
 
 
 GROUPS: Sequence[Callable[[], Iterator[tuple[str, Cell]]]] = (maps, subsystems, applies, storages, nodes)
 
 
 def cell_files() -> Iterator[tuple[str, bytes]]:
-    """Each cell, and what is made of it."""
+    """Yield one file per cell, with the cell and its derived documents."""
     for group in GROUPS:
         for name, cell in group():
-            yield f"{name}.jsonl", b"".join(msgspec.json.encode(each) + b"\n" for each in (cell, *shown(cell)))
+            yield f"{name}.jsonl", b"".join(msgspec.json.encode(document) + b"\n" for document in (cell, *shown(cell)))

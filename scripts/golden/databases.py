@@ -1,4 +1,4 @@
-"""The database of a node, with everything in it that one can hold, in the present schema."""
+"""Golden database in the current schema, containing every kind of data that a node stores."""
 
 from pathlib import Path
 
@@ -17,9 +17,9 @@ EPOCH = (7).to_bytes(8, "big")
 
 
 def begin(writer: Writer) -> None:
-    """Members, some configuration, a conflict, another one that was resolved, a deletion, an edit beyond its author's rights."""
-    found = {CLUSTER_KEY: {"id": CLUSTER, "name": "golden"}, MEMBER_PREFIX + "n1": member_value(member("n1", Role.ADMIN))}
-    writer.write("n1", found, reason="init")
+    """Write members, configuration, an open conflict, a resolved conflict, a deletion and an unauthorized edit."""
+    founding = {CLUSTER_KEY: {"id": CLUSTER, "name": "golden"}, MEMBER_PREFIX + "n1": member_value(member("n1", Role.ADMIN))}
+    writer.write("n1", founding, reason="init")
     for name, role in (("n2", Role.EDITOR), ("n3", Role.OBSERVER), ("n4", Role.ADMIN)):
         writer.write("n1", {MEMBER_PREFIX + name: member_value(member(name, role))}, reason=f"joined: {name}")
     for policy in ("failover", "multibus", "group_by_prio"):
@@ -27,9 +27,11 @@ def begin(writer: Writer) -> None:
     writer.write("n2", {"wwid/3600a": {"alias": "alpha"}, "wwid/3600b": {"alias": "beta"}, "wwid/3600c": {"alias": "gamma"}})
     writer.write("n2", {"wwid/3600c": None}, reason="not used any more")
     before = dict(writer.replica.fold.clock)
-    one = writer.write("n1", {"overrides": {"text": "devices {\n}\n"}}, after=before)
-    two = writer.write("n2", {"overrides": {"text": "blacklist {\n}\n"}}, after=before)
-    writer.write("n4", {"overrides": {"text": "devices {\n}\n"}}, kind=RESOLVE, covers={"overrides": [one, two]}, reason="the right one")
+    first = writer.write("n1", {"overrides": {"text": "devices {\n}\n"}}, after=before)
+    second = writer.write("n2", {"overrides": {"text": "blacklist {\n}\n"}}, after=before)
+    writer.write(
+        "n4", {"overrides": {"text": "devices {\n}\n"}}, kind=RESOLVE, covers={"overrides": [first, second]}, reason="the right one"
+    )
     before = dict(writer.replica.fold.clock)
     writer.write("n1", {"wwid/3600a": {"alias": "vmpool"}}, after=before)
     writer.write("n2", {"wwid/3600a": {"alias": "backup"}}, after=before)
@@ -37,22 +39,22 @@ def begin(writer: Writer) -> None:
 
 
 def go_on(writer: Writer) -> None:
-    """What is there above the floor: edits by a process without a proven past, members that are gone."""
-    writer.write("n2", {"wwid/3600b": {"alias": "late"}}, kind=LATE, covers={"wwid/3600b": []}, reason="late: n2", life="one")
+    """Write the edits above the stable clock: those of a process whose history is unverified, and member removals."""
+    writer.write("n2", {"wwid/3600b": {"alias": "late"}}, kind=LATE, covers={"wwid/3600b": []}, reason="late: n2", incarnation="one")
     writer.write("n3", {MEMBER_PREFIX + "n3": member_value(member("n3", Role.OBSERVER, MemberState.LEFT))}, reason="leave")
     writer.write("n1", {MEMBER_PREFIX + "n4": member_value(member("n4", Role.ADMIN, MemberState.RETIRED))}, reason="retired n4")
-    writer.write("n2", {"wwid/3600d": {"alias": "delta"}}, life="one")
-    writer.write("n2", {"wwid/3600d": None}, life="one", reason="deleted, not yet stable")
+    writer.write("n2", {"wwid/3600d": {"alias": "delta"}}, incarnation="one")
+    writer.write("n2", {"wwid/3600d": None}, incarnation="one", reason="deleted, not yet stable")
 
 
 def puzzle(writer: Writer) -> None:
-    """What only a later version understands."""
-    writer.write("n1", {"storage/san": {"type": "lvm"}}, more={"colour": {"of": ["a", "later", "version"]}})
+    """Write edits that only a later version understands."""
+    writer.write("n1", {"storage/san": {"type": "lvm"}}, extra_fields={"colour": {"of": ["a", "later", "version"]}})
     writer.write("n1", {"storage/san": {"type": "zfs"}}, kind="merge-9", reason="of a later version")
 
 
 def health() -> bytes:
-    """The stream of n2."""
+    """Return the encoded health stream of n2."""
     own = OwnStream("n2", actor("n2"), 3, key("n2").sign, 0)
     own.clock_tag = b"golden!!"
     own.report([Cell(MULTIPATH_MAP, "3600a", "degraded", ("path-lost",), {"paths": 2}, {"latency": 1.5}, 5.0)], 0)
@@ -60,12 +62,12 @@ def health() -> bytes:
 
 
 def birth() -> bytes:
-    """What the node n1 keeps of its own beginning."""
+    """Return the encoded node identity of n1."""
     return encode_birth(Birth("n1", actor("n1"), CLUSTER, "golden"))
 
 
 async def make_database(directory: Path) -> None:
-    """A node's database, with everything in it that one can hold."""
+    """Create the golden database in `directory`."""
     writer = Writer()
     begin(writer)
     database = await Database.open(directory)

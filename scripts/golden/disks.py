@@ -1,4 +1,4 @@
-"""What a node stores of the disk behind a LUN, and the keys in which admins confirm a disk or accept a size."""
+"""Golden files for the record of a LUN's disk, and for the keys with which admins confirm a disk or accept a size."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""What nodes send: messages as frames, each with what it says as JSON."""
+"""Golden files for wire messages: the encoded frames, each with its content as JSON."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -40,14 +40,14 @@ HEARD = b"hears-it"
 
 
 def messages() -> dict[str, Message]:
-    """Every class, in every form that means something else; one that has none here with all its fields filled."""
-    found = forms()
-    shown = {type(message) for message in found.values()}
-    return found | {kind.__name__.lower(): filled(inspect.type_info(kind)) for kind in TYPES.values() if kind not in shown}
+    """Return samples of all message classes. A class without an explicit sample gets one with all fields filled in."""
+    samples = forms()
+    covered = {type(message) for message in samples.values()}
+    return samples | {kind.__name__.lower(): filled(inspect.type_info(kind)) for kind in TYPES.values() if kind not in covered}
 
 
 def filled(type_: inspect.Type) -> Any:
-    """A value of that type with something in all its parts."""
+    """Return a value of the given type with all of its parts filled in."""
     match type_:
         case inspect.StructType(cls, fields):
             return cls(**{field.name: filled(field.type) for field in fields})
@@ -71,13 +71,13 @@ def filled(type_: inspect.Type) -> Any:
 
 
 def forms() -> dict[str, Message]:
-    """What each class is like in use."""
+    """Return realistic messages by name, one for each distinct use of a message class."""
     writer = Writer()
-    kept = edits()
-    for signed in kept.values():
+    signed_edits = edits()
+    for signed in signed_edits.values():
         writer.replica.commit(signed)
-    fold, raws = writer.replica.fold, tuple(signed.raw for signed in kept.values())
-    clock, clock_is = dict(fold.clock), clock_hash(fold.clock)
+    fold, raws = writer.replica.fold, tuple(signed.raw for signed in signed_edits.values())
+    clock, clock_id = dict(fold.clock), clock_hash(fold.clock)
     n1, n2 = actor("n1"), actor("n2")
     stream = streams()["one-is-gone"].stream
     head = stream.head
@@ -90,13 +90,13 @@ def forms() -> dict[str, Message]:
     wide = Writer()
     wide.write("n1", {CLUSTER_KEY: {"id": CLUSTER}, MEMBER_PREFIX + "n1": member_value(member("n1", Role.ADMIN))})
     wide.write("n1", {f"wwid/36{n:02}": {"alias": f"lun-{n}"} for n in range(20)})
-    removed = kept["deletion"].edit
+    removed = signed_edits["deletion"].edit
     return {
         "hello": Hello(CLUSTER, "n1", n1, 1, 1, bytes(range(16)), ("a-feature", "another"), False, HEARD),
         "hello-first": Hello(CLUSTER, "n1", n1, 1, 1, bytes(range(16)), ask=True),
-        "digest-short": Digest(clock_is, fold.state_hash, health=places, hears=HEARD),
+        "digest-short": Digest(clock_id, fold.state_hash, health=places, hears=HEARD),
         "digest-full": Digest(
-            clock_is, fold.state_hash, True, clock, {n1: 2, n2: 1}, places, ("n1", "n9"), ((n2, 5), (n2, 6)), True, ("n1",), {"n3": (1, 2)},
+            clock_id, fold.state_hash, True, clock, {n1: 2, n2: 1}, places, ("n1", "n9"), ((n2, 5), (n2, 6)), True, ("n1",), {"n3": (1, 2)},
             HEARD, True, {n1: 5},
         ),
         "delta-edits": Delta(edits=raws, ahead={**clock, n1: clock[n1] + 1}),
@@ -114,17 +114,17 @@ def forms() -> dict[str, Message]:
         "fetch-more": Fetch(bytes(range(16)), 2**18),
         "chunk-data": Chunk(bytes(range(16)), 2**18, 2**18 + 5, bytes(range(32)), b"chunk"),
         "chunk-wait": Chunk(b"", 0, 0, b"", b"", 250),
-        "ranges-ask": Ranges(7, clock_is, ask=(index.between("", ""), index.between("m", "wwid/3600b"))),
-        "ranges-keys": Ranges(7, clock_is, True, parts=(index.part(0, other), index.part(1, index.between("x", "")))),
+        "ranges-ask": Ranges(7, clock_id, ask=(index.between("", ""), index.between("m", "wwid/3600b"))),
+        "ranges-keys": Ranges(7, clock_id, True, parts=(index.part(0, other), index.part(1, index.between("x", "")))),
         "ranges-split": Ranges(8, clock_hash(wide.replica.fold.clock), True, parts=(KeyIndex(wide.replica).part(0, other),)),
-        "ranges-absent": Ranges(9, clock_is, absent=(KeyDot("wwid/3600b", removed.actor, removed.counter),)),
-        "ranges-want": Ranges(10, clock_is, want=((removed.actor, removed.counter),)),
-        "ranges-edits": Ranges(10, clock_is, True, edits=(kept["deletion"].raw,)),
+        "ranges-absent": Ranges(9, clock_id, absent=(KeyDot("wwid/3600b", removed.actor, removed.counter),)),
+        "ranges-want": Ranges(10, clock_id, want=((removed.actor, removed.counter),)),
+        "ranges-edits": Ranges(10, clock_id, True, edits=(signed_edits["deletion"].raw,)),
     }  # fmt: skip
 
 
 def frame_files() -> Iterator[tuple[str, bytes]]:
-    """Each message as its two frames, one after the other (the first has 19 bytes), and what they say."""
+    """Yield each message as its two concatenated frames (the first is 19 bytes long), and its content as JSON."""
     for name, message in messages().items():
         yield f"{name}.frames", b"".join(codec.encode(message, SESSION))
         yield f"{name}.json", told({"class": class_name(type(message)), "session": SESSION, "message": message})

@@ -1,4 +1,4 @@
-"""The two rows in which a node keeps another's health: all of it, and what changed since."""
+"""Golden files for the two database rows that store a peer's health: the full stream and the changes since."""
 
 from collections.abc import Iterator
 
@@ -8,7 +8,7 @@ from store.health.streams import OwnStream
 
 
 def health_row_files() -> Iterator[tuple[str, bytes]]:
-    """Name and content of each file."""
+    """Yield the name and content of each file."""
     own, healthy = OwnStream("n2", b"2" * 16, 1, lambda _: b"s" * 64, 0), Cell(MULTIPATH_MAP, "3600a", "healthy")
     own.report([healthy, Cell(MULTIPATH_MAP, "3600b", "healthy")], 0)
     yield "whole.row", encode_stream(own.stream)

@@ -1,4 +1,4 @@
-"""What a node leaves on its host, and has to know again after all else was lost: the note of it, and a drop-in with its checksum."""
+"""Golden files for the ownership file and a drop-in with its checksum. A node must recognize both after losing all other state."""
 
 from collections.abc import Iterator
 
@@ -10,6 +10,6 @@ WRITTEN = Written(7, {"90-pathmesh.conf": "ab" * 32}, {"3600a": "vmpool-a", "360
 
 
 def note_files() -> Iterator[tuple[str, bytes]]:
-    """Name and content of each file."""
+    """Yield the name and content of each file."""
     yield "written.json", encode_written(WRITTEN, HOST)
     yield "90-pathmesh.conf", headed('multipaths {\n\tmultipath {\n\t\talias "vmpool-a"\n\t\twwid "3600a"\n\t}\n}\n', "d" * 64)

@@ -1,5 +1,8 @@
-"""What feature level 3 stores: a snapshot with new keys and a value that can come back, the eviction that brings it back, a change of keys,
-and a node's records of its host and of terms. The keys are made for these files, and protect nothing."""
+"""Golden files for the data that feature level 3 stores.
+
+They contain a snapshot with rotated keys and a restorable value, the eviction that restores that value, a key change, and a node's
+records of its applied sections and expiry timers. The keys are generated for these files and protect nothing.
+"""
 
 import asyncio
 import tempfile
@@ -28,17 +31,19 @@ from store.replica.snapshot import make_snapshot
 
 
 def trust_files() -> Iterator[tuple[str, bytes]]:
-    """Name and content of each file."""
+    """Yield the name and content of each file."""
     replica, keys = Replica("golden", verify), {name: NodeKeys.generate() for name in ("n1", "n2", "n3")}
     n1, n2, n3 = (
         Member(name, name.encode() * 8, own.mesh_public, own.signing_public, f"tcp://{name}:7946", Role.ADMIN, MemberState.JOINED)
         for name, own in keys.items()
     )
 
-    def edit(by: Member, changes: Mapping[str, Options]) -> SignedEdit:
+    def edit(author: Member, changes: Mapping[str, Options]) -> SignedEdit:
         clock = dict(replica.fold.clock)
-        made = Edit(by.actor, clock.get(by.actor, 0) + 1, clock, replica.fold.lamport + 1, by.name, 1.0, frozen_changes(changes))
-        return seal(made, encode_body(made), keys[by.name].sign(encode_body(made)))
+        unsigned = Edit(
+            author.actor, clock.get(author.actor, 0) + 1, clock, replica.fold.lamport + 1, author.name, 1.0, frozen_changes(changes)
+        )
+        return seal(unsigned, encode_body(unsigned), keys[author.name].sign(encode_body(unsigned)))
 
     replica.commit(edit(n1, {CLUSTER_KEY: {"id": "golden"}, LEVEL_KEY: level_value(TRUST), "member/n1": member_value(n1)}))
     replica.commit(edit(n1, {"member/n2": member_value(n2), "member/n3": member_value(n3)}))

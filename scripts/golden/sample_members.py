@@ -1,7 +1,7 @@
-"""What golden files are made of: members with real keys, and what they write.
+"""Building blocks for golden files: sample members with real keys, and a writer for their edits.
 
-Everything follows from names, nothing from a clock or chance, so the same version makes the same content. In the JSON beside each file
-bytes are hex, and structures name all their fields.
+All values derive from names, never from a clock or randomness, so a given version always produces the same content. The JSON that
+accompanies each file shows bytes as hex and lists all fields of each struct.
 """
 
 import hashlib
@@ -21,23 +21,23 @@ CLUSTER = "golden"
 
 
 def actor(name: str) -> bytes:
-    """The actor (16 bytes) of the member."""
+    """Return the member's 16-byte actor ID."""
     return hashlib.sha256(f"golden actor {name}".encode()).digest()[:16]
 
 
 def key(name: str) -> Ed25519PrivateKey:
-    """The member's signing key."""
+    """Return the member's signing key."""
     return Ed25519PrivateKey.from_private_bytes(hashlib.sha256(f"golden key {name}".encode()).digest())
 
 
 def member(name: str, role: Role, state: MemberState = MemberState.JOINED) -> Member:
-    """The member's registration."""
+    """Return the member's registration."""
     curve_key = hashlib.sha256(f"golden curve {name}".encode()).hexdigest()[:40]
     return Member(name, actor(name), curve_key, key(name).public_key().public_bytes_raw(), f"tcp://{name}.example:7946", role, state)
 
 
 class Writer:
-    """A replica, and all edits that were written to it in order."""
+    """A replica and the ordered list of all edits written to it."""
 
     def __init__(self) -> None:
         self.replica = Replica(CLUSTER, verify)
@@ -51,17 +51,20 @@ class Writer:
         kind: str = CHANGE,
         covers: Mapping[str, Iterable[Dot]] | None = None,
         reason: str = "",
-        life: str = "",
+        incarnation: str = "",
         after: Mapping[bytes, int] | None = None,
-        more: Mapping[str, object] | None = None,
+        extra_fields: Mapping[str, object] | None = None,
     ) -> Dot:
-        """One edit; `after`: what it has seen, if that is not all; `more`: fields that this version does not know."""
+        """Commit one edit and return its dot.
+
+        `after` is the edit's causal context, which defaults to the replica's clock. `extra_fields` are fields unknown to this version.
+        """
         context = dict(self.replica.fold.clock if after is None else after)
-        identity, nonce = (actor(author), actor(f"life {life}")) if life else (b"", b"")
-        who = session_actor(identity, nonce) if life else actor(author)
+        identity, nonce = (actor(author), actor(f"life {incarnation}")) if incarnation else (b"", b"")
+        author_actor = session_actor(identity, nonce) if incarnation else actor(author)
         edit = Edit(
-            actor=who,
-            counter=context.get(who, 0) + 1,
+            actor=author_actor,
+            counter=context.get(author_actor, 0) + 1,
             context=context,
             lamport=self.replica.fold.lamport + 1 if after is None else sum(context.values()) + 1,
             author=author,
@@ -74,7 +77,7 @@ class Writer:
             nonce=nonce,
         )
         fields: dict[str, object] = msgspec.msgpack.decode(msgspec.msgpack.encode(edit))
-        body = msgspec.msgpack.encode({**fields, **(more or {})})
+        body = msgspec.msgpack.encode({**fields, **(extra_fields or {})})
         signed = decode_edit(msgspec.msgpack.encode((body, key(author).sign(body))))
         self.replica.commit(signed)
         self.edits.append(signed)
@@ -82,7 +85,7 @@ class Writer:
 
 
 def readable(value: object) -> object:
-    """Plain JSON data: bytes as hex, structures as objects with all their fields."""
+    """Convert a value to plain JSON data, with bytes as hex and structs as objects with all their fields."""
     if isinstance(value, bytes):
         return value.hex()
     if isinstance(value, msgspec.Struct):
@@ -95,5 +98,5 @@ def readable(value: object) -> object:
 
 
 def told(content: object) -> bytes:
-    """The text of a JSON file."""
+    """Return the content as a formatted JSON file."""
     return msgspec.json.format(msgspec.json.encode(readable(content)), indent=1) + b"\n"

@@ -1,4 +1,4 @@
-"""What nodes sign, edits and the heads of health streams, and snapshots, which are made of edits; each with what it says as JSON."""
+"""Golden files for signed data (edits and health stream heads) and for snapshots, each with its content as JSON."""
 
 from collections.abc import Iterator, Mapping
 
@@ -18,13 +18,13 @@ from store.replica.snapshot import make_snapshot
 
 
 def edits() -> dict[str, SignedEdit]:
-    """Edits of every kind, by what each shows, in causal order."""
+    """Return edits of every kind in causal order, keyed by the case that each illustrates."""
     writer = Writer()
-    found: dict[str, SignedEdit] = {}
+    by_name: dict[str, SignedEdit] = {}
 
     def write(name: str, author: str, changes: Mapping[str, Mapping[str, str] | None], **how: object) -> Dot:
         dot = writer.write(author, changes, **how)  # type: ignore[arg-type]
-        found[name] = writer.edits[-1]
+        by_name[name] = writer.edits[-1]
         return dot
 
     write("founding", "n1", {CLUSTER_KEY: {"id": CLUSTER, "name": "golden"}, MEMBER_PREFIX + "n1": member_value(member("n1", Role.ADMIN))})
@@ -32,19 +32,19 @@ def edits() -> dict[str, SignedEdit]:
     write("change", "n2", {"wwid/3600a": {"alias": "alpha"}, "wwid/3600b": {"alias": "bêta"}}, reason="two at once")
     write("deletion", "n2", {"wwid/3600b": None}, reason="not used any more")
     before = dict(writer.replica.fold.clock)
-    one = write("concurrent-1", "n1", {"defaults": {"path-grouping-policy": "multibus"}}, after=before)
-    two = write("concurrent-2", "n2", {"defaults": {"path-grouping-policy": "failover"}}, after=before)
-    write("resolve", "n1", {"defaults": {"path-grouping-policy": "failover"}}, kind=RESOLVE, covers={"defaults": [one, two]})
-    write("session", "n2", {"wwid/3600c": {"alias": "gamma"}}, life="one", reason="as the actor of one life")
-    write("late", "n2", {"wwid/3600a": {"alias": "late"}}, kind=LATE, covers={"wwid/3600a": []}, life="two", reason="late: n2")
+    first = write("concurrent-1", "n1", {"defaults": {"path-grouping-policy": "multibus"}}, after=before)
+    second = write("concurrent-2", "n2", {"defaults": {"path-grouping-policy": "failover"}}, after=before)
+    write("resolve", "n1", {"defaults": {"path-grouping-policy": "failover"}}, kind=RESOLVE, covers={"defaults": [first, second]})
+    write("session", "n2", {"wwid/3600c": {"alias": "gamma"}}, incarnation="one", reason="as the actor of one life")
+    write("late", "n2", {"wwid/3600a": {"alias": "late"}}, kind=LATE, covers={"wwid/3600a": []}, incarnation="two", reason="late: n2")
     write("leaving", "n2", {MEMBER_PREFIX + "n2": member_value(member("n2", Role.EDITOR, MemberState.LEFT))}, reason="leave")
-    write("unknown-fields", "n1", {"storage/san": {"type": "lvm"}}, more={"colour": {"of": ["a", "later", "version"]}, "weight": 2})
-    write("unknown-kind", "n1", {"storage/san": {"type": "zfs"}}, kind="merge-9", more={"merges": 9}, reason="of a later version")
-    return found
+    write("unknown-fields", "n1", {"storage/san": {"type": "lvm"}}, extra_fields={"colour": {"of": ["a", "later", "version"]}, "weight": 2})
+    write("unknown-kind", "n1", {"storage/san": {"type": "zfs"}}, kind="merge-9", extra_fields={"merges": 9}, reason="of a later version")
+    return by_name
 
 
 def edit_files() -> Iterator[tuple[str, bytes]]:
-    """Each edit as it is kept and sent, and what it says."""
+    """Yield each edit as it is stored and sent, and its content as JSON."""
     for name, signed in edits().items():
         fields = msgspec.msgpack.decode(signed.body)
         unknown = {field: fields[field] for field in fields if field not in signed.edit.__struct_fields__}
@@ -58,19 +58,19 @@ def edit_files() -> Iterator[tuple[str, bytes]]:
 
 
 def streams() -> dict[str, OwnStream]:
-    """The stream of n2 as it goes on: empty, with cells, with one gone and a beat, and without a word of its clock."""
+    """Return variants of n2's stream: empty, with cells, after a removed cell and a heartbeat, and without a clock tag."""
     cells = (
         Cell(MULTIPATH_MAP, "3600a", "degraded", ("path-lost",), {"paths": 2, "deep": [{"é": None}, True, 2.5]}, {"latency": 1.5}, 5.0),
         Cell(MULTIPATH_MAP, "3600b", "healthy"),
     )
-    first, told_nothing, whole, gone = (_stream() for _ in range(4))
-    told_nothing.report(cells, 0)
+    empty, untagged, whole, gone = (_stream() for _ in range(4))
+    untagged.report(cells, 0)
     for stream in (whole, gone):
         stream.clock_tag = b"golden!!"
         stream.report(cells, 0)
     gone.report(cells[:1], 0)
     gone.beat(0)
-    return {"empty": first, "no-clock-tag": told_nothing, "whole": whole, "one-is-gone": gone}
+    return {"empty": empty, "no-clock-tag": untagged, "whole": whole, "one-is-gone": gone}
 
 
 def _stream() -> OwnStream:
@@ -78,7 +78,7 @@ def _stream() -> OwnStream:
 
 
 def head_files() -> Iterator[tuple[str, bytes]]:
-    """What each head's signature is over, and what it says."""
+    """Yield the signed bytes of each head, and its content as JSON."""
     for name, own in streams().items():
         stream = own.stream
         yield f"{name}.head", head_body(stream.node, stream.head, stream.map_hash, stream.size)
@@ -89,7 +89,7 @@ def head_files() -> Iterator[tuple[str, bytes]]:
             "head": stream.head,
             "map_hash": stream.map_hash,
             "size": stream.size,
-            "entries": tuple(held.entry() for held in stream.entries.values()),
+            "entries": tuple(stored.entry() for stored in stream.entries.values()),
         }
         yield f"{name}.json", told(content)
 
@@ -98,7 +98,7 @@ def head_files() -> Iterator[tuple[str, bytes]]:
 
 
 def snapshot_files() -> Iterator[tuple[str, bytes]]:
-    """A state of which much has been collected, and a whole log with an edit of a kind that there is not; and what they come to."""
+    """Yield a compacted snapshot and a full-log snapshot with an edit of an unknown kind, each with its resulting state."""
     for name in ("collected", "unknown-kind"):
         replica = Writer().replica
         for signed in edits().values():
@@ -112,7 +112,7 @@ def snapshot_files() -> Iterator[tuple[str, bytes]]:
         else:
             yield f"{name}.snapshot", on_nothing(replica)
         fold = replica.fold
-        values = {each: [sibling.value for sibling in fold.siblings(each)] for each in sorted(fold)}
+        values = {name_of_key: [sibling.value for sibling in fold.siblings(name_of_key)] for name_of_key in sorted(fold)}
         founder = key("n1").public_key().public_bytes_raw()
         content = {
             "trusted": {actor("n1"): founder},
@@ -126,6 +126,6 @@ def snapshot_files() -> Iterator[tuple[str, bytes]]:
 
 
 def on_nothing(replica: Replica) -> bytes:
-    """The snapshot of a replica that stands on no base: its whole log is above."""
+    """Return a snapshot that has no checkpoint and contains the replica's whole log."""
     envelope: dict[str, object] = msgspec.msgpack.decode(make_snapshot(Replica(replica.cluster_id, replica.verify)))
     return msgspec.msgpack.encode(envelope | {"log": list(replica.raws())})
