@@ -1,1 +1,1 @@
-"""The pages that are written from the code: `python -m scripts.reference` renews them all."""
+"""Generators of the reference pages. Run `python -m scripts.reference` to regenerate all of them."""

@@ -1,4 +1,4 @@
-"""Writes the references into the documents."""
+"""Command that writes the generated reference pages."""
 
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -19,7 +19,7 @@ DOCUMENTS: Mapping[str, Callable[[], str]] = {
     "docs/situations.md": diagnosis.reference,
     "packaging/pathmesh.toml.example": settings.example,
 }
-"""What each file holds by the code as it is."""
+"""The function that generates each file's content."""
 
 if __name__ == "__main__":
     for name, text in DOCUMENTS.items():

@@ -1,4 +1,4 @@
-"""`docs/codes.md`: what nodes say, and what to do about it."""
+"""Generator of `docs/codes.md`, the reference of states and problem codes."""
 
 from collections.abc import Iterator
 
@@ -8,15 +8,15 @@ from store.codes.table import CHAPTERS
 _HEAD = """\
 # Codes
 
-Every state that a node reports, and every code that it says why, with what to do about it. `pathmesh doctor` says the same for what is
-wrong now. What a request is refused for is in [HTTP API](api.md#errors).
+This page lists every state and problem code that a node reports, and what to do about it. `pathmesh doctor` shows the same information for
+current problems. For the errors of rejected requests, see [HTTP API](api.md#errors).
 
-An **error** wants somebody to act: data or access is at risk, or a node does not do its work. With a **warning** it works, and somebody
-should look. **Info** ends by itself, or is only worth knowing.
+An **error** requires action: data or access is at risk, or a node is not doing its work. A **warning** means that things work, but you
+should investigate. **Info** marks a condition that clears automatically or is purely informational.
 
 ## States
 
-What one node reports of one LUN, mild to severe:
+The state of a LUN on one node, from least to most severe:
 
 | state | meaning |
 |--|--|
@@ -24,22 +24,22 @@ What one node reports of one LUN, mild to severe:
 | `healthy` | all expected paths are usable |
 | `unexpected` | a map that is not configured, or not on this node |
 | `pending` | the node is still applying, or the paths are still settling |
-| `unknown` | the node or its multipathd cannot be asked. The last known state stands beside it |
+| `unknown` | the node or its multipathd cannot be queried. The last known state is also shown |
 | `degraded` | it works, and something is wrong: see the reasons |
 | `missing` | expected here, and there is no map |
 | `failed` | no usable path, or what is behind its paths is not one disk |
 
-What all nodes together make of a LUN: `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (down on some
-nodes), `failed`. `unknown` never hides something worse, and never reads as healthy. A change for the better shows after two polls in a
-row, one for the worse at once.
+The state of a LUN across all nodes is one of `unused`, `healthy`, `pending`, `unknown`, `degraded`, `partial` (down on some
+nodes) or `failed`. `unknown` never hides a worse state and never counts as healthy. An improvement is shown after two consecutive polls.
+A deterioration is shown immediately.
 
-The cluster's state is the worst of its LUNs, storages and NVMe subsystems, and no better than what else wants somebody to act:
+The cluster's state is the worst state of its LUNs, storages and NVMe subsystems. Any other problem that needs action can lower it further.
 [Situations](situations.md) has examples.
 """
 
 
 def reference() -> str:
-    """The whole document."""
+    """Return the text of `docs/codes.md`."""
     return "\n".join((_HEAD, *_chapters()))
 
 

@@ -1,4 +1,4 @@
-"""`docs/commands.md`: every command with its options, from the help that it gives."""
+"""Generator of `docs/commands.md`, the command reference, from the CLI's help texts."""
 
 import inspect
 import re
@@ -16,16 +16,16 @@ Everything is one program, `pathmesh`. It asks the agent on this node over its l
 `settings check` and `simulate-host`, which work without one. Results go to standard output, messages to standard error.
 `--json` prints the body of the API's answer, `-o tsv` a table with a header for scripts.
 Its values are raw: bytes, seconds, whole digests, lists with commas, nothing for what is not known. Tables have colours on a terminal only.
-Without a terminal `--watch` prints the result anew whenever more than its ages changed.
+Without a terminal, `--watch` prints the result again whenever anything other than an age changes.
 
 Exit status: 0 done, 1 failed, 2 usage, 3 agent not reachable, 4 conflict: a stale digest, or an edit of an entry with an open
 conflict.
 
 Every change takes `--digest`, `--reason` and `--dry-run`. Without `--digest` a command reads, changes, and writes with the
-digest it read; a write that is refused because somebody else was faster is not repeated.
+digest it read. If the write is rejected because another change came first, the command does not retry.
 
 A write that is repeated with the same value succeeds with "nothing to change". `add` with other options than those that are there fails,
-and so does `rm` of what is not there: the name may be mistyped. `--expires` counts anew each time. `storage create-vg`
+and so does `rm` of a missing entry, because the name may be mistyped. `--expires` restarts its timer each time. `storage create-vg`
 succeeds only with a group that is new and empty.
 
 The Tab key completes commands, LUNs, nodes, storages, options and their values. The Debian package sets that up; elsewhere put
@@ -34,7 +34,7 @@ The Tab key completes commands, LUNs, nodes, storages, options and their values.
 
 
 def reference() -> str:
-    """The text of `docs/commands.md`."""
+    """Return the text of `docs/commands.md`."""
     return "\n".join(_commands()) + "\n"
 
 
@@ -72,7 +72,7 @@ def _command(context: click.Context, command: click.Command) -> Iterator[str]:
 
 
 def _prose(command: click.Command) -> Iterator[str]:
-    """The help text as Markdown: its unwrapped blocks, which are examples, become code."""
+    """Yield the help text as Markdown. Unwrapped blocks are examples and become code blocks."""
     first = True
     for block in inspect.cleandoc(command.help or "").split("\n\n"):
         if not first:

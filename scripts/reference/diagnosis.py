@@ -1,4 +1,4 @@
-"""`docs/situations.md`: what is said in each situation, as the judgement says it."""
+"""Generator of `docs/situations.md`, which shows the real diagnosis of each example situation."""
 
 from collections.abc import Iterator
 
@@ -6,29 +6,29 @@ from scripts.reference.markdown import cell
 from scripts.reference.situations import SITUATIONS, Situation
 
 _HEAD = """\
-# What is said in which situation
+# Situations and their diagnoses
 
-One judgement decides whether somebody must act, why, and what they should do. `pathmesh status`, `matrix`, `lun ls`, `doctor`, the events,
-the web page and the API all read it, so they say the same. What each code means is in [Codes](codes.md).
+A single diagnosis determines whether you must act, why, and what to do. `pathmesh status`, `matrix`, `lun ls`, `doctor`, the events,
+the web page and the API all use it, so they always agree. See [Codes](codes.md) for the meaning of each code.
 
 The examples have two nodes, `n1` and `n2`, and a LUN with the alias `pool`. The first state is that of the LUN (or of the storage, the
 NVMe subsystem, or the configuration on the hosts), the second is the cluster's, `cluster_state` in `pathmesh status --json`.
 
-| situation | state | cluster | what is said | what to do |
+| situation | state | cluster | message | what to do |
 |--|--|--|--|--|
 """
 
 
 def reference() -> str:
-    """The whole document."""
+    """Return the text of `docs/situations.md`."""
     return _HEAD + "".join(f"{line}\n" for situation in SITUATIONS.values() for line in _lines(situation))
 
 
 def _lines(situation: Situation) -> Iterator[str]:
-    judged, state = situation.judged(), situation.row().state.value
-    head = f"| {situation.title} | `{state}` | `{judged.state.value}` "
-    if not judged.findings:
+    diagnosis, state = situation.judged(), situation.row().state.value
+    head = f"| {situation.title} | `{state}` | `{diagnosis.state.value}` "
+    if not diagnosis.findings:
         yield f"{head}| nothing | nothing |"
-    for found in judged.findings:
-        yield f"{head}| {found.severity}: `{found.code}`: {cell(found.message)} | {cell(found.instructions()) or 'nothing'} |"
+    for finding in diagnosis.findings:
+        yield f"{head}| {finding.severity}: `{finding.code}`: {cell(finding.message)} | {cell(finding.instructions()) or 'nothing'} |"
         head = "| | | "

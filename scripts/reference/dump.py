@@ -1,4 +1,8 @@
-"""The JSON Schema of `pathmesh dump`. A test holds real dumps to these types. Fields are only added: none goes, or changes its type."""
+"""Generator of the JSON Schema of `pathmesh dump`.
+
+A test validates real dumps against these types. Fields may be added, but never removed or changed in type. The class names are
+published in the schema.
+"""
 
 import json
 from typing import Literal
@@ -253,5 +257,5 @@ class Dump(Struct):
 
 
 def reference() -> str:
-    """The text of the file."""
+    """Return the text of `docs/dump.schema.json`."""
     return json.dumps({"$schema": "https://json-schema.org/draft/2020-12/schema", **msgspec.json.schema(Dump)}, indent=1) + "\n"

@@ -1,8 +1,8 @@
-"""What the tables of all documents share."""
+"""Markdown helpers for the generated tables."""
 
 import re
 
 
 def cell(text: str) -> str:
-    """Text that stands in a Markdown table as it is."""
+    """Escape text so that it appears literally in a Markdown table cell."""
     return re.sub(r"([|<*])", r"\\\1", text)

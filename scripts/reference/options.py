@@ -1,4 +1,4 @@
-"""`docs/options.md`: what may stand in each section of the configuration."""
+"""Generator of `docs/options.md`, the reference of the options in each configuration section."""
 
 from collections.abc import Iterator
 from itertools import groupby
@@ -11,16 +11,16 @@ from store.section_config import write
 _HEAD = """\
 # Options
 
-What may stand in the entries of the configuration, by kind of entry. A name may be written with `_` for `-`; it is kept with `-`.
+This page lists the options for each kind of configuration entry. You can write `_` for `-` in a name. Names are stored with `-`.
 A value is kept in the spelling shown here. Options with the name of one of multipath.conf(5) mean the same there; *own* options
 mean something to Pathmesh only and are never rendered. *Since* is the first release of multipath-tools that knows an option: on a
-node with an older one it is left out, and a note says so. A default that is not shown depends on something else, or is nothing.
+node with an older release, the option is omitted and a note is shown. If no default is listed, it depends on other factors or is unset.
 
 For what is not here there are the overrides: `pathmesh overrides --help`.
 
 `pathmesh config export` prints all entries as text; `config edit` and `config apply FILE` take it. It has the form of Proxmox VE's
 `storage.cfg` (SectionConfig): a line `kind: name`, an indented `option value` for each option, and an empty line. Lines that begin with
-`#` are comments, and are not kept. The value of `comment` stands there as it was written; a line end or another character that would not
+`#` are comments and are discarded. The value of `comment` appears as it was written. A line end or another character that would not
 be read back is written as its UTF-8 bytes in `%` codes, and a `%` that would begin such a code as `%25`.
 
 Files, standard input, settings and the editor's text may be UTF-8 or UTF-16, with or without a byte order mark, with the line ends of any
@@ -39,16 +39,16 @@ _EXAMPLE = {
 
 _SCOPES = {
     "defaults": (
-        "The one entry for all LUNs: `pathmesh defaults set OPTION=VALUE`. [Which setting holds](operations.md#which-setting-holds)\n"
-        "where several set one option stands there."
+        "The one entry for all LUNs: `pathmesh defaults set OPTION=VALUE`. If several entries set the same option, see\n"
+        "[the order of precedence](operations.md#which-setting-holds)."
     ),
-    "wwid": "An entry for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. What it says goes before `defaults`.",
+    "wwid": "An entry for each allow-listed LUN: `pathmesh lun set WWID OPTION=VALUE`. Its options take precedence over `defaults`.",
     **{scope.value: kind.about for scope, kind in STORAGES.items()},
 }
 
 
 def reference() -> str:
-    """The text of `docs/options.md`."""
+    """Return the text of `docs/options.md`."""
     return "\n".join(_tables())
 
 

@@ -1,4 +1,4 @@
-"""`docs/settings.md` and the example of a settings file, from the table of settings."""
+"""Generator of `docs/settings.md` and the example settings file, from the table of settings."""
 
 import textwrap
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ _HEAD = """\
 
 One TOML file per node, `/etc/pathmesh/pathmesh.toml` (another one: `--config FILE` or `PATHMESH_CONFIG`). Every setting
 has a default, so the file may be absent. An unknown name or a bad value is refused with file, setting and what was
-expected; `pathmesh settings check` shows everything that is wrong at once. The file is read when the agent starts.
+expected. `pathmesh settings check` lists all errors in the file. The file is read when the agent starts.
 Settings belong to one node and are not shared; what the whole cluster shares is the configuration (`pathmesh config`).
 
 Durations end in `_ms` or `_seconds`.
@@ -20,7 +20,7 @@ Durations end in `_ms` or `_seconds`.
 
 
 def reference() -> str:
-    """The text of `docs/settings.md`."""
+    """Return the text of `docs/settings.md`."""
     parts = [_HEAD]
     for name, table in TABLES.items():
         parts.append(f"\n## [{name}]\n\n{table.__doc__}\n\n| setting | default | accepts | meaning |\n|--|--|--|--|\n")
@@ -32,14 +32,14 @@ def reference() -> str:
 
 
 _EXAMPLE_HEAD = """\
-# Settings of one Pathmesh node. Goes to /etc/pathmesh/pathmesh.toml. Every setting has a default, so this file may be absent; what is
-# commented out below is the default, or an example where it says so. Check it with: pathmesh settings check
-# Everything here is read when the agent starts. What the whole cluster shares is no setting: see `pathmesh config`.
+# Settings of one Pathmesh node. Install as /etc/pathmesh/pathmesh.toml. Every setting has a default, so this file is optional.
+# The commented-out values are the defaults, unless marked as examples. Check the file with: pathmesh settings check
+# The agent reads this file at startup. For the configuration that the whole cluster shares, see `pathmesh config`.
 """
 
 
 def example() -> str:
-    """The text of `packaging/pathmesh.toml.example`."""
+    """Return the text of `packaging/pathmesh.toml.example`."""
     return "".join((_EXAMPLE_HEAD, *_tables()))
 
 
@@ -50,8 +50,8 @@ def _tables() -> Iterator[str]:
 
 
 def _entry(row: "Field[Any]") -> str:
-    """One setting, commented out: its meaning, and the line to uncomment."""
-    about, kind = row.metadata, kind_of(row)
-    shown = f" Default: {about['shown']}. For example:" if about["example"] else ""
-    words = textwrap.fill(about["doc"] + shown, 120, initial_indent="# ", subsequent_indent="# ")
-    return f"{words}\n#{row.name} = {kind.show(about['example'] or row.default)}\n"
+    """Format one setting as a description followed by a commented-out assignment."""
+    metadata, kind = row.metadata, kind_of(row)
+    shown = f" Default: {metadata['shown']}. For example:" if metadata["example"] else ""
+    description = textwrap.fill(metadata["doc"] + shown, 120, initial_indent="# ", subsequent_indent="# ")
+    return f"{description}\n#{row.name} = {kind.show(metadata['example'] or row.default)}\n"

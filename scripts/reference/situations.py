@@ -1,4 +1,4 @@
-"""The situations of `docs/situations.md`: what the nodes tell in each. A test drives them on simulated hosts and compares every face."""
+"""The example situations of `docs/situations.md`. A test reproduces each on simulated hosts and compares all user interfaces."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -19,7 +19,10 @@ _GIB = 2**30
 
 @dataclass(frozen=True)
 class Situation:
-    """What two nodes tell. `configured`: whether the LUN is; `away` are nodes that are offline, `resting` those in maintenance."""
+    """The cells that two nodes report, and their context.
+
+    `configured` is true if the LUN is in the configuration. `offline` and `in_maintenance` contain node names.
+    """
 
     title: str
     n1: Cell
@@ -30,7 +33,7 @@ class Situation:
     conflicts: tuple[str, ...] = ()
 
     def row(self) -> Row:
-        """The resource as it is judged."""
+        """Return the resource's diagnosed matrix row."""
         cells = {name: {cell.id: pack(cell)} for name, cell in zip(NODES, (self.n1, self.n2), strict=True) if cell.state != "absent"}
         reporters = {name: Reporter.OFFLINE if name in self.away else Reporter.FRESH for name in NODES}
         wanted = {self.n1.id: Expectation(frozenset(NODES), wanted=True)} if self.configured else {}
@@ -38,7 +41,7 @@ class Situation:
         return row
 
     def judged(self) -> Judgement:
-        """What all faces say."""
+        """Return the cluster diagnosis that all user interfaces show."""
         row = self.row()
         rows: dict[str, dict[str, Row]] = {kind: {} for kind in JUDGES}
         rows[row.kind][row.id] = row
@@ -49,7 +52,7 @@ class Situation:
 
 @dataclass(frozen=True)
 class Told:
-    """How a cell of one kind is written down."""
+    """A factory for the cells of one resource."""
 
     kind: str
     id: str
@@ -114,7 +117,7 @@ SITUATIONS: Mapping[str, Situation] = {
         group(size_bytes=128 * _GIB),
     ),
     "group-copied": Situation(
-        "A node sees the array's snapshot of a LUN beside the LUN itself, and no volume of the group on it is active",
+        "A node sees both a LUN and the array's snapshot of it, and no volume of the group on it is active",
         group("failed", "copied-lun", luns=["3624a9370e92ace0b12e941bf000cb4d6"], on=[LUN], aliases={LUN: "pool"}, size_bytes=128 * _GIB),
         group(size_bytes=128 * _GIB),
     ),
@@ -143,4 +146,4 @@ SITUATIONS: Mapping[str, Situation] = {
     ),
     "conflict": Situation("Two nodes changed one entry at the same time", lun(), lun(), conflicts=("defaults",)),
 }
-"""By a name of its own."""
+"""The situations, keyed by a short identifier."""
