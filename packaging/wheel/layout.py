@@ -1,7 +1,8 @@
-"""The build hook that puts the repository's packages below `pathmesh/` in the wheel, with the version and the lock file.
+"""The build hook that moves the repository's packages under `pathmesh/` in the wheel, and adds the version and the lock file.
 
-Names of modules get `pathmesh.` before them, and all lines keep their numbers. Of strings only `"module:attribute"` and what is written
-into a call of `import_module` count as such names: others look alike and are stored or sent (`apply.maps`, `gossip.reach`).
+Module names get the prefix `pathmesh.`, and line numbers are preserved. The only strings treated as module names are
+`"module:attribute"` and literal arguments of `import_module`. Other strings look similar but are stored or sent (`apply.maps`,
+`gossip.reach`).
 """
 
 import ast
@@ -18,12 +19,12 @@ TOP = "pathmesh"
 
 
 class Layout(BuildHookInterface):  # type: ignore[type-arg] # how many it takes depends on its version
-    """Gives hatchling a rewritten copy of the packages. An editable install takes the repository as it is."""
+    """A hook that gives hatchling a rewritten copy of the packages. An editable install uses the repository unchanged."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         if version == "editable":
             return
-        self._staged = tempfile.TemporaryDirectory()  # it lasts as long as this hook
+        self._staged = tempfile.TemporaryDirectory()  # Lives as long as this hook.
         stage(Path(self.root), self.config["packages"], Path(self._staged.name), self.metadata.version)
         build_data["force_include"][self._staged.name] = TOP
         scripts = self.metadata.core.scripts
@@ -35,7 +36,7 @@ class Layout(BuildHookInterface):  # type: ignore[type-arg] # how many it takes 
 
 
 def stage(root: Path, packages: Collection[str], top: Path, version: str) -> None:
-    """Fill `top` with all that is installed."""
+    """Copy all files to be installed into `top`, and rewrite their module names."""
     for package in packages:
         shutil.copytree(root / package, top / package, ignore=shutil.ignore_patterns("__pycache__", ".*", "*~", "*.orig", "*.rej"))
     files = sorted(path.relative_to(top) for path in top.rglob("*.py"))
@@ -48,7 +49,7 @@ def stage(root: Path, packages: Collection[str], top: Path, version: str) -> Non
 
 
 def moved(source: bytes, modules: Collection[str], file: str) -> bytes:
-    """The source with `pathmesh.` before each name of one of `modules`. ValueError for an import that cannot be moved."""
+    """Return the source with `pathmesh.` before each name in `modules`. Raises ValueError for an import that cannot be rewritten."""
     lines = source.splitlines(keepends=True)
     places = {(node.lineno - 1, node.col_offset, name) for node, name in _names(ast.parse(source, file), modules, file)}
     for row, column, name in sorted(places, reverse=True):

@@ -1,7 +1,8 @@
-"""The version of what is built, from git: `0.1.TIME.N+gCOMMIT`; run as a program it prints it.
+"""The build version, derived from git as `0.1.TIME.N+gCOMMIT`. Run this file to print it.
 
-TIME is that of the newest commit (UTC), which a shallow clone knows too. N counts the commits since the first one of that time: a rebase
-makes many in one second, and a clock may be wrong. An sdist has its version written down, and hatchling takes that without asking here.
+TIME is the time of the newest commit (UTC), which is also available in a shallow clone. N counts the commits since the first one
+with that time, because a rebase creates many commits per second and a clock may be wrong. An sdist records its version, and
+hatchling uses that without calling this module.
 """
 
 import runpy
@@ -13,11 +14,11 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 SERIES = "0.1"
 ARCHIVED = "$Format:%ct %H$"
-"""`git archive` fills it in: export-subst in gitattributes(5)."""
+"""Filled in by `git archive`. See export-subst in gitattributes(5)."""
 
 
 def version() -> str:
-    """The version of this tree. Where nothing tells its commit it is the source's own, which is below all that come from git."""
+    """Return the version of this tree. If the commit is unknown, use the version in the source, which sorts below all git versions."""
     if (ROOT / ".git").exists():
         try:
             return _of_history()
@@ -30,7 +31,7 @@ def version() -> str:
 
 
 def _of_history() -> str:
-    # The repository is named, not searched for: so it is this tree's, and root can build what a user has cloned.
+    # An explicit --git-dir selects this tree's repository, and lets root build a tree that another user cloned.
     command = ["git", f"--git-dir={ROOT / '.git'}", "rev-list", "--timestamp", "--topo-order", "HEAD", "--"]
     commits = [line.split() for line in subprocess.check_output(command, text=True).splitlines()]
     seconds, since = max((int(stamp), place) for place, (stamp, _) in enumerate(commits))

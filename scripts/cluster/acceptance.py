@@ -1,4 +1,7 @@
-"""The acceptance scenario: ten steps over three real nodes, each a promise to users. What kind of host the nodes have is filled in."""
+"""The acceptance scenario: ten steps that check the promised behaviour on three real nodes.
+
+Subclasses provide the operations that depend on the type of host.
+"""
 
 import json
 import time
@@ -13,7 +16,7 @@ DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf")
 
 
 class Member(Protocol):
-    """A node as the scenario sees it."""
+    """The node interface that the scenario requires."""
 
     @property
     def name(self) -> str: ...
@@ -27,94 +30,97 @@ N = TypeVar("N", bound=Member)
 
 
 class Acceptance(ABC, Generic[N]):
-    """The ten steps, in order, on a started cluster. A step that fails raises AssertionError, KeyError or OSError."""
+    """The ten steps, run in order on a started cluster. A failing step raises AssertionError, KeyError or OSError."""
 
     lun_a: str
-    """Both nodes 1 and 2 use it through a storage; every node has it with two paths."""
+    """A LUN that nodes 1 and 2 use through a storage. Every node has two paths to it."""
     lun_b: str
     hand_made: str
-    """Not managed; on node 1 it is allowed by hand."""
+    """An unmanaged LUN that is added manually to the allow-list of node 1."""
     patience: float = 30.0
-    """Seconds in which a change shows everywhere."""
+    """The time allowed for a change to appear on all nodes, in seconds."""
     pause: float = 0.05
-    """Seconds between two looks."""
+    """The polling interval, in seconds."""
 
     def __init__(self, nodes: list[N]) -> None:
         self.nodes = nodes
         self.n1, self.n2, self.n3 = nodes[:3]
 
     def steps(self) -> Iterator[tuple[str, Callable[[], None]]]:
-        """What is promised, and the check of it."""
+        """Yield the description and the check of each step."""
         yield "a configuration written on one node is in sync on all, with one digest", self.config_reaches_all
         yield "every map is healthy on every node", self.all_healthy
         yield "a failed path degrades its LUN on its node alone, and comes back", self.path_fails
         yield "a removed path is named; accepting what is left clears it", self.path_is_lost
         yield "a hand-made allow-list entry survives, managed and unmanaged again", self.hand_made_survives
-        yield "a node without multipath-tools says so; the others are unaffected", self.tools_are_gone
+        yield "a node without multipath-tools reports it; the others are unaffected", self.tools_are_gone
         yield "a killed node reads offline and its cells unknown, until it is back", self.node_is_killed
         yield "concurrent edits of one LUN conflict and are resolved; of two LUNs they do not", self.partition_heals
         yield "a write with a stale digest is refused and changes nothing", self.stale_digest
-        yield "an emptied configuration leaves nothing of ours, and the hand-made entry", self.emptied
+        yield "an emptied configuration removes all that is managed and keeps the hand-made entry", self.emptied
 
     def play(self, say: Callable[[str], None]) -> bool:
-        """Run the steps and say how each went; a failed one ends the run, for each stands on the one before. Whether all hold."""
-        began = time.monotonic()
-        for number, (promise, verify) in enumerate(self.steps(), 1):
-            start = time.monotonic()
+        """Run the steps, report each result through `say`, and return whether all passed.
+
+        The run stops at the first failure, because each step depends on the previous one.
+        """
+        run_start = time.monotonic()
+        for number, (description, verify) in enumerate(self.steps(), 1):
+            step_start = time.monotonic()
             try:
                 verify()
-            except (AssertionError, KeyError, OSError) as fault:
-                say(f"{number:2} FAILED  {promise}\n   {type(fault).__name__}: {str(fault)[:3000]}")
+            except (AssertionError, KeyError, OSError) as error:
+                say(f"{number:2} FAILED  {description}\n   {type(error).__name__}: {str(error)[:3000]}")
                 return False
-            say(f"{number:2} ok  {promise}  ({time.monotonic() - start:.1f} s)")
-        say(f"all ten steps hold ({time.monotonic() - began:.0f} s)")
+            say(f"{number:2} ok  {description}  ({time.monotonic() - step_start:.1f} s)")
+        say(f"all ten steps hold ({time.monotonic() - run_start:.0f} s)")
         return True
 
-    # -- what a kind of host fills in ---------------------------------------------------------------------------------
+    # -- host operations that subclasses implement --------------------------------------------------------------------
 
     @abstractmethod
     def run(self, node: N, *words: str, status: int = 0) -> str:
-        """What a pathmesh command on the node prints. AssertionError if it does not end with this exit status."""
+        """Run a pathmesh command on the node and return its output. Raises AssertionError unless it exits with `status`."""
 
     @abstractmethod
     def allow_by_hand(self, node: N, wwid: str) -> None:
-        """Allow a LUN as an administrator does."""
+        """Add a LUN to the allow-list manually, as an admin would."""
 
     @abstractmethod
     def allowed(self, node: N) -> set[str]:
-        """The WWIDs of the allow-list's active lines."""
+        """Return the WWIDs in the allow-list's active lines."""
 
     @abstractmethod
     def drop_in(self, node: N, name: str) -> str | None:
-        """The text of a file of ours; None if it is not there."""
+        """Return the text of a managed drop-in file, or None if it does not exist."""
 
     @abstractmethod
     def fail_path(self, node: N) -> None:
-        """Let LUN A's first path fail."""
+        """Fail the first path of LUN A."""
 
     @abstractmethod
     def mend_path(self, node: N) -> None:
-        """Let it work again."""
+        """Restore the path that `fail_path` failed."""
 
     @abstractmethod
     def remove_path(self, node: N) -> None:
-        """Take LUN B's second path away."""
+        """Remove the second path of LUN B."""
 
     @abstractmethod
     def return_path(self, node: N) -> None:
-        """Bring it back."""
+        """Add back the path that `remove_path` removed."""
 
     @abstractmethod
     def remove_tools(self, node: N) -> None:
-        """Take multipath-tools away, with the daemon."""
+        """Remove multipath-tools and stop multipathd."""
 
     @abstractmethod
     def return_tools(self, node: N) -> None:
-        """Bring them back, and start the daemon."""
+        """Restore multipath-tools and start multipathd."""
 
     @abstractmethod
     def kill(self, node: N) -> None:
-        """End the agent without a warning."""
+        """Kill the agent without a clean shutdown."""
 
     @abstractmethod
     def start(self, node: N) -> None:
@@ -122,20 +128,23 @@ class Acceptance(ABC, Generic[N]):
 
     @abstractmethod
     def partition(self, *sides: list[N]) -> None:
-        """Let only nodes of one side talk with each other."""
+        """Partition the network so that only nodes on the same side can communicate."""
 
     @abstractmethod
     def heal(self) -> None:
-        """Let everybody talk with everybody."""
+        """Remove the network partition."""
 
     def look_at_host(self, node: N) -> None:
-        """Check that the host itself agrees, once it is in sync for the first time."""
+        """Verify the state of the host itself, after the node is in sync for the first time."""
 
     def look_at_data(self, moment: str) -> None:
-        """Check what uses the LUNs; at each end of a step as long as there is a configuration, and where a fault is at its worst."""
+        """Verify the consumers of the LUNs.
+
+        Called at the end of each step while a configuration exists, and at the worst point of each injected fault.
+        """
 
     def let_go(self, node: N) -> None:
-        """The configuration is empty, and LUN B is let go of: give up what still holds LUN A."""
+        """Stop using LUN A. Called after the configuration is emptied and LUN B is pruned."""
 
     # -- 1, 2 ---------------------------------------------------------------------------------------------------------
 
@@ -224,11 +233,11 @@ class Acceptance(ABC, Generic[N]):
     def tools_are_gone(self) -> None:
         self.remove_tools(self.n3)
 
-        def said() -> Any:
+        def not_installed_errors() -> Any:
             apply = self.node(self.n1, "n3")["apply"]
             return apply["state"] == "failed" and [error for error in apply["errors"] if error["code"] == "not-installed"]
 
-        [error] = self.wait("n3 says that its tools are gone", said)
+        [error] = self.wait("n3 reports that multipath-tools is not installed", not_installed_errors)
         assert error["hint"], error
         for name in ("n1", "n2"):
             assert self.node(self.n1, name)["apply"]["state"] == "in-sync"
@@ -298,7 +307,7 @@ class Acceptance(ABC, Generic[N]):
     # -- 10 -----------------------------------------------------------------------------------------------------------
 
     def emptied(self) -> None:
-        """A LUN that is in use is let go of only by its user: nothing is pruned below it, and its map keeps its name."""
+        """Empty the configuration. A LUN in use is not pruned, and its map keeps its name, until its consumer releases it."""
         digest = self.n1.ask("GET", "/v1/config", accept="text/plain").digest
         answer = self.n1.ask("PUT", "/v1/config", {"sections": []}, if_match=digest)
         assert answer.status == 200, answer
@@ -316,11 +325,11 @@ class Acceptance(ABC, Generic[N]):
     # -- helpers ------------------------------------------------------------------------------------------------------
 
     def wait(self, what: str, look: Callable[[], Any]) -> Any:
-        """Look until something true is found."""
+        """Poll `look` until it returns a truthy value, and return that value."""
         return wait_for(what, look, self.patience, self.pause)
 
     def in_sync(self) -> None:
-        """Until every node says to every node that it has applied what that node wants, and wants the same."""
+        """Wait until every node sees that all nodes have applied the same desired configuration."""
 
         def settled() -> bool:
             cells = [node["apply"] for viewer in self.nodes for node in viewer.get("/v1/status")["nodes"]]
@@ -329,49 +338,52 @@ class Acceptance(ABC, Generic[N]):
 
         try:
             wait_for("all nodes are in sync", settled, 2 * self.patience, self.pause)
-        except AssertionError as fault:
+        except AssertionError as error:
             states = {node["node"]: node["apply"] for node in self.n1.get("/v1/status")["nodes"]}
-            raise AssertionError(f"{fault}: {json.dumps(states)[:1500]}") from None
+            raise AssertionError(f"{error}: {json.dumps(states)[:1500]}") from None
 
     def reads(self, wwid: str, state: str | None, cells: Mapping[str, str] | None = None, *, viewers: list[N] | None = None) -> Any:
-        """Until the row of a LUN reads so for every viewer: its own state, if one is given, and those of the nodes given. The last row."""
+        """Wait until every viewer shows the expected states for a LUN, and return the last row read.
+
+        `state` is the LUN's overall state, or None for any. `cells` maps node names to the LUN's state on those nodes.
+        """
         row: Any = None
         for viewer in viewers or self.nodes:
 
-            def found(viewer: N = viewer) -> Any:
+            def matching_row(viewer: N = viewer) -> Any:
                 row = self.lun(viewer, wwid)
                 good = state in (None, row["state"]) and all(row["nodes"][n]["state"] == s for n, s in (cells or {}).items())
                 return row if good else None
 
             try:
-                row = self.wait(f"{viewer.name}: {wwid} {state or ''} {dict(cells or {})}", found)
-            except AssertionError as fault:
-                raise AssertionError(f"{fault}; {json.dumps(self.lun(viewer, wwid))[:1800]}") from None
+                row = self.wait(f"{viewer.name}: {wwid} {state or ''} {dict(cells or {})}", matching_row)
+            except AssertionError as error:
+                raise AssertionError(f"{error}; {json.dumps(self.lun(viewer, wwid))[:1800]}") from None
         return row
 
     def sees(self, viewer: N, name: str, state: str) -> None:
-        """Until a node shows another in this state."""
+        """Wait until `viewer` shows the named node in the given state."""
         self.wait(f"{viewer.name} sees {name} {state}", lambda: self.node(viewer, name)["state"] == state)
 
     def lun(self, viewer: N, wwid: str) -> Any:
-        """A LUN's row of a node's status document. KeyError if there is none."""
+        """Return a LUN's row from the viewer's status document. Raises KeyError if it is missing."""
         return _row(viewer.get("/v1/status")["luns"], "wwid", wwid)
 
     def node(self, viewer: N, name: str) -> Any:
-        """A node's row of it. KeyError if there is none."""
+        """Return a node's row from the viewer's status document. Raises KeyError if it is missing."""
         return _row(viewer.get("/v1/status")["nodes"], "node", name)
 
     def path_ids(self, node: N, wwid: str) -> set[str]:
-        """The identities of a LUN's paths on a node, as it tells them itself. KeyError if it has no map of it."""
-        found = _row(node.get(f"/v1/nodes/{node.name}/maps")["maps"], "wwid", wwid)
-        return {path["id"] for group in found["path_groups"] for path in group["paths"]}
+        """Return the path identities that a node reports for a LUN. Raises KeyError if the node has no map for it."""
+        lun_map = _row(node.get(f"/v1/nodes/{node.name}/maps")["maps"], "wwid", wwid)
+        return {path["id"] for group in lun_map["path_groups"] for path in group["paths"]}
 
     def conflicts(self, node: N) -> list[str]:
-        """The keys with a conflict that is open."""
+        """Return the keys that have an unresolved conflict."""
         return [conflict["key"] for conflict in node.get("/v1/conflicts")["conflicts"]]
 
     def _one_text(self) -> str:
-        """The main file behind its header, which has to be the same everywhere."""
+        """Return the main drop-in file without its header, and assert that it is identical on all nodes."""
         texts = {(self.drop_in(node, DROP_INS[0]) or "").partition("\n\n")[2] for node in self.nodes}
         assert len(texts) == 1, f"the nodes have different files: {texts}"
         return texts.pop()

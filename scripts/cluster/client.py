@@ -11,7 +11,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Answer:
-    """What came back."""
+    """An HTTP response."""
 
     status: int
     headers: Mapping[str, str]
@@ -19,17 +19,17 @@ class Answer:
 
     @property
     def json(self) -> Any:
-        """The body as JSON."""
+        """The body, parsed as JSON."""
         return json.loads(self.body)
 
     @property
     def digest(self) -> str:
-        """The digest in the entity tag."""
+        """The configuration digest from the ETag header."""
         return self.headers["etag"]
 
 
 class Client(http.client.HTTPConnection):
-    """One kept connection to a node."""
+    """A persistent HTTP connection to a node."""
 
     def __init__(self, path: Path, timeout: float = 20.0) -> None:
         super().__init__("localhost", timeout=timeout)
@@ -41,22 +41,22 @@ class Client(http.client.HTTPConnection):
         self.sock.connect(self._path)
 
     def ask(self, method: str, path: str, body: Any = None, headers: Mapping[str, str] | None = None) -> Answer:
-        """One request. `body` is sent as JSON, or as plain text if it is text or bytes."""
-        sent = dict(headers or {})
+        """Send a request and return the response. A str or bytes `body` is sent as plain text, any other as JSON."""
+        request_headers = dict(headers or {})
         data = None
         if isinstance(body, str | bytes):
-            data, sent["content-type"] = body.encode() if isinstance(body, str) else body, "text/plain"
+            data, request_headers["content-type"] = body.encode() if isinstance(body, str) else body, "text/plain"
         elif body is not None:
-            data, sent["content-type"] = json.dumps(body).encode(), "application/json"
-        kept = self.sock is not None
+            data, request_headers["content-type"] = json.dumps(body).encode(), "application/json"
+        reused = self.sock is not None
         try:
             try:
-                self.request(method, path, data, sent)
+                self.request(method, path, data, request_headers)
             except BrokenPipeError:
-                if not kept:
+                if not reused:
                     raise
-                self.close()  # a node ends a connection that says nothing for a minute; nothing of this was sent
-                self.request(method, path, data, sent)
+                self.close()  # Nodes close connections that are idle for a minute. Nothing was sent, so a retry is safe.
+                self.request(method, path, data, request_headers)
             response = self.getresponse()
             return Answer(response.status, {k.lower(): v for k, v in response.getheaders()}, response.read())
         except (OSError, http.client.HTTPException):

@@ -1,7 +1,10 @@
-"""Runs a command under the restrictions of the shipped unit, without systemd: `python confined.py WRITABLE... -- COMMAND...`, as root.
+"""A wrapper that runs a command under the restrictions of the shipped systemd unit, without systemd.
 
-Imposed are the read-only root file system, capabilities, NoNewPrivileges, MemoryDenyWriteExecute (Linux 6.3), UMask, and with libseccomp
-and systemd-analyze the system calls and address families. Not the limits of its control group.
+Usage, as root: `python confined.py WRITABLE... -- COMMAND...`
+
+It applies the read-only root file system, the capabilities, NoNewPrivileges, MemoryDenyWriteExecute (Linux 6.3) and UMask. If
+libseccomp and systemd-analyze are installed, it also restricts system calls and address families. It does not apply the cgroup
+limits.
 """
 
 import ctypes
@@ -28,10 +31,10 @@ class _Comparison(ctypes.Structure):
 
 
 def prefix(*writable: Path) -> tuple[str, ...]:
-    """What to put before a command; nothing where this user may not have mounts of their own."""
-    tools = os.geteuid() == 0 and all(map(shutil.which, ("unshare", "setpriv", "mount")))
-    able = tools and subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode == 0
-    return (sys.executable, __file__, *map(str, writable), "--") if able else ()
+    """Return the arguments to put before a command to confine it, or none if this user cannot create a mount namespace."""
+    has_tools = os.geteuid() == 0 and all(map(shutil.which, ("unshare", "setpriv", "mount")))
+    can_unshare = has_tools and subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode == 0
+    return (sys.executable, __file__, *map(str, writable), "--") if can_unshare else ()
 
 
 def _calls(group: str) -> Iterator[str]:
@@ -52,18 +55,18 @@ def _filter(library: ctypes.CDLL, unit: Mapping[str, str]) -> None:
 
 
 def main(arguments: list[str]) -> None:
-    """Become the command."""
+    """Apply the restrictions and replace this process with the command."""
     unit, libc, split = dict(re.findall(r"^(\w+)=(.*)$", UNIT.read_text(), re.MULTILINE)), ctypes.CDLL(None), arguments.index("--")
     if libc.unshare(_CLONE_NEWNS):
         sys.exit("no mount namespace of its own")
-    for words in (["--make-rprivate", "/"], *(["--bind", each, each] for each in arguments[:split]), ["-o", "remount,bind,ro", "/"]):
-        subprocess.run(["mount", "--no-mtab", *words], check=True)
+    for args in (["--make-rprivate", "/"], *(["--bind", path, path] for path in arguments[:split]), ["-o", "remount,bind,ro", "/"]):
+        subprocess.run(["mount", "--no-mtab", *args], check=True)
     os.umask(int(unit["UMask"], 8))
     if (seccomp := ctypes.util.find_library("seccomp")) and shutil.which("systemd-analyze"):
         _filter(ctypes.CDLL(seccomp), unit)
     libc.prctl(_PR_SET_MDWE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
-    kept = ",".join(f"+{name.removeprefix('CAP_').lower()}" for name in unit["CapabilityBoundingSet"].split())
-    os.execvp("setpriv", ["setpriv", "--no-new-privs", f"--bounding-set=-all,{kept}", *arguments[split + 1 :]])
+    granted = ",".join(f"+{name.removeprefix('CAP_').lower()}" for name in unit["CapabilityBoundingSet"].split())
+    os.execvp("setpriv", ["setpriv", "--no-new-privs", f"--bounding-set=-all,{granted}", *arguments[split + 1 :]])
 
 
 if __name__ == "__main__":

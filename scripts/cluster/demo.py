@@ -1,4 +1,4 @@
-"""The demo: a cluster on loopback with simulated hosts, to look at or to check."""
+"""The demo: a loopback cluster with simulated hosts, for exploring or for running the acceptance scenario."""
 
 import argparse
 import contextlib
@@ -15,7 +15,7 @@ from scripts.cluster.scenario import Scenario, load_sample, write_sample_luns
 
 
 def main() -> int:
-    """Run the demo, or with --check the acceptance scenario; the exit status."""
+    """Run the demo, or the acceptance scenario with --check, and return the exit status."""
     parser = argparse.ArgumentParser(
         prog="scripts/demo", description="Pathmesh agents on loopback, each with its own simulated multipathd."
     )
@@ -23,22 +23,22 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=3, metavar="N", help="how many nodes (default 3)")
     parser.add_argument("--dir", type=Path, metavar="DIR", help="where to put everything (default: a new temporary directory)")
     parser.add_argument("--keep", action="store_true", help="keep the directory at the end")
-    chosen = parser.parse_args()
-    least = 3 if chosen.check else 1
-    if not least <= chosen.nodes <= 32:
-        parser.error(f"--nodes: from {least} to 32")
-    directory = chosen.dir.absolute() if chosen.dir else Path(tempfile.mkdtemp(prefix="pathmesh-demo-"))
+    args = parser.parse_args()
+    min_nodes = 3 if args.check else 1
+    if not min_nodes <= args.nodes <= 32:
+        parser.error(f"--nodes: from {min_nodes} to 32")
+    directory = args.dir.absolute() if args.dir else Path(tempfile.mkdtemp(prefix="pathmesh-demo-"))
     directory.mkdir(parents=True, exist_ok=True)
     if any(directory.iterdir()):
         parser.error(f"--dir: {directory} is not empty")
     try:
-        cluster = Cluster(directory, chosen.nodes, relayed=chosen.check, web=not chosen.check)
+        cluster = Cluster(directory, args.nodes, relayed=args.check, web=not args.check)
         write_sample_luns(cluster)
-        passed = check(cluster) if chosen.check else show(cluster)
-    except (AssertionError, OSError) as fault:
-        print(f"demo: {fault}", file=sys.stderr)
+        passed = check(cluster) if args.check else show(cluster)
+    except (AssertionError, OSError) as error:
+        print(f"demo: {error}", file=sys.stderr)
         passed = False
-    if chosen.keep or not passed:
+    if args.keep or not passed:
         print(f"demo: kept {directory}", file=sys.stderr)
     else:
         shutil.rmtree(directory, ignore_errors=True)
@@ -46,7 +46,7 @@ def main() -> int:
 
 
 def check(cluster: Cluster) -> bool:
-    """The ten steps of the acceptance scenario."""
+    """Run the acceptance scenario and return whether it passed."""
     began = time.monotonic()
     with running(cluster):
         print(f"   {len(cluster.nodes)} nodes joined into one cluster  ({time.monotonic() - began:.1f} s)", flush=True)
@@ -54,7 +54,7 @@ def check(cluster: Cluster) -> bool:
 
 
 def show(cluster: Cluster) -> bool:
-    """Start, load the sample, print what there is to look at, and run until Ctrl-C."""
+    """Start the cluster, load the sample configuration, print usage hints, and run until Ctrl-C."""
     stop = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: stop.set())

@@ -1,4 +1,7 @@
-"""Runs a node by an installed `pathmesh`, the one argument: `init` with its migrations, the agent, an apply, and the page."""
+"""A smoke test of an installed `pathmesh` program, whose path is the only argument.
+
+It covers `init` with its migrations, the agent, an apply, and the web page.
+"""
 
 import contextlib
 import http.client
@@ -12,7 +15,7 @@ from scripts.cluster.sample import LUN_A, write_luns
 
 
 def check(directory: Path) -> None:
-    """AssertionError for what does not work."""
+    """Run a one-node cluster in `directory`. Raises AssertionError if a check fails."""
     cluster = nodes.Cluster(directory, 1, web=True)
     (node,) = cluster.nodes
     write_luns(node)

@@ -1,4 +1,7 @@
-"""Hosts of their own for nodes on one machine: network namespaces on one bridge, cut by nftables. Needs root, iproute2 and nftables."""
+"""Separate network hosts for nodes on one machine: network namespaces on a bridge, partitioned with nftables.
+
+Requires root, iproute2 and nftables.
+"""
 
 import os
 import shutil
@@ -9,11 +12,11 @@ from pathlib import Path
 from scripts.cluster.nodes import Node
 
 NETWORK = "10.213.7"
-"""Inside the namespaces only."""
+"""The address prefix of the bridge network, which exists only inside the namespaces."""
 
 
 def why_not() -> str:
-    """What is missing for namespaces here; empty if nothing is."""
+    """Return the reason why namespaces cannot be used on this machine, or an empty string."""
     if os.geteuid() != 0:
         return "network namespaces need root"
     missing = [tool for tool in ("ip", "nft") if shutil.which(tool) is None]
@@ -21,7 +24,7 @@ def why_not() -> str:
 
 
 class Namespaces:
-    """One namespace for each node and one for the bridge between them. Everything goes with `close`."""
+    """A network namespace for each node and one for the bridge that connects them. `close` removes them all."""
 
     def __init__(self, nodes: Sequence[Node]) -> None:
         self._prefix = f"pm{os.getpid()}"
@@ -39,29 +42,29 @@ class Namespaces:
             raise
 
     def address(self, node: Node) -> str:
-        """The node's address on the bridge."""
+        """Return the node's address on the bridge."""
         return f"{NETWORK}.{self._nodes.index(node) + 1}"
 
     def enter(self, node: Node) -> tuple[str, ...]:
-        """The command that runs another one on the node's host."""
+        """Return the command prefix that runs a program in the node's namespace."""
         return ("ip", "netns", "exec", self._name(node))
 
     def partition(self, *sides: Sequence[Node]) -> None:
-        """Drop whatever comes from a node of another side, at both ends."""
+        """Drop incoming packets from nodes on other sides, on every node."""
         for side in sides:
-            strangers = [self.address(node) for other in sides if other is not side for node in other]
+            blocked = [self.address(node) for other in sides if other is not side for node in other]
             for node in side:
-                rules = "".join(f"add rule inet cut from ip saddr {address} drop\n" for address in strangers)
+                rules = "".join(f"add rule inet cut from ip saddr {address} drop\n" for address in blocked)
                 script = f"add table inet cut\nadd chain inet cut from {{ type filter hook input priority 0; }}\n{rules}"
                 _run(*self.enter(node), "nft", "-f", "-", text=script)
 
     def heal(self) -> None:
-        """Let everything pass again."""
+        """Remove the partition."""
         for node in self._nodes:
             _run(*self.enter(node), "nft", "delete", "table", "inet", "cut")
 
     def close(self) -> None:
-        """Remove the namespaces, and with them all that is in them."""
+        """Delete the namespaces and everything in them."""
         for name in reversed(self._made):
             subprocess.run(["ip", "netns", "del", name], check=False, capture_output=True)
         self._made.clear()
@@ -84,7 +87,7 @@ class Namespaces:
 
 
 def settle(node: Node, address: str) -> None:
-    """Let the node listen at its address, on the default ports."""
+    """Configure the node to listen on `address` with the default ports."""
     gossip = {
         "listen": f"tcp://{address}:7946",
         "advertise": f"tcp://{address}:7946",
@@ -96,11 +99,11 @@ def settle(node: Node, address: str) -> None:
 
 
 def join(node: Node, inside: tuple[str, ...], token: str, program: Path) -> None:
-    """Join from the node's host."""
+    """Run `pathmesh join` in the node's namespace."""
     _run(*inside, str(program), "--config", str(node.directory / "pathmesh.toml"), "join", token)
 
 
 def _run(*command: str, text: str = "") -> None:
-    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60, check=False)
-    if done.returncode:
-        raise AssertionError(f"{' '.join(command)}: exit {done.returncode}: {done.stderr.strip()[-400:]}")
+    result = subprocess.run(command, input=text, capture_output=True, text=True, timeout=60, check=False)
+    if result.returncode:
+        raise AssertionError(f"{' '.join(command)}: exit {result.returncode}: {result.stderr.strip()[-400:]}")

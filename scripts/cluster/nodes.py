@@ -1,4 +1,4 @@
-"""Nodes as processes: an agent and its simulated host each, in one directory, on loopback ports."""
+"""Test nodes as real processes: each has an agent, a simulated host, a directory and loopback ports."""
 
 import contextlib
 import os
@@ -18,29 +18,32 @@ from scripts.cluster.relay import Relays, process_of_port
 
 PATHMESH = Path(sys.executable).with_name("pathmesh")
 START_SECONDS = 120.0
-"""Many processes that start at once on a busy machine may need so long."""
+"""The startup timeout. Starting many processes together on a busy machine can take this long."""
 _CHANCE = random.SystemRandom()
-"""Not one that tests seed: those that run beside each other would get the same ports."""
+"""Independent of the generator that tests seed, because parallel tests would otherwise pick the same ports."""
 _Found = TypeVar("_Found")
 
 
 class NotReached(AssertionError):
-    """A condition did not come true within its bound."""
+    """A condition did not become true before its timeout."""
 
 
 def wait_for(what: str, look: Callable[[], _Found], seconds: float = 20.0, every: float = 0.05) -> _Found:
-    """Look until something true is found; NotReached, with what was seen last, after `seconds`."""
-    end = time.monotonic() + seconds
+    """Poll `look` until it returns a truthy value, and return that value.
+
+    Raises NotReached after `seconds`, with the last result or error in the message.
+    """
+    deadline = time.monotonic() + seconds
     while True:
         try:
-            found = look()
-            seen: object = found
-        except (OSError, KeyError, IndexError) as fault:
-            found, seen = None, fault  # type: ignore[assignment]
-        if found:
-            return found
-        if time.monotonic() > end:
-            raise NotReached(f"{what}: not within {seconds:g} s; last seen: {str(seen)[:500]}")
+            result = look()
+            last_result: object = result
+        except (OSError, KeyError, IndexError) as error:
+            result, last_result = None, error  # type: ignore[assignment]
+        if result:
+            return result
+        if time.monotonic() > deadline:
+            raise NotReached(f"{what}: not within {seconds:g} s; last seen: {str(last_result)[:500]}")
         time.sleep(every)
 
 
@@ -64,7 +67,7 @@ class Node:
     name: str
     directory: Path
     ports: tuple[int, int, int]
-    """Mesh listening, mesh advertised (a relay's, or the same), join."""
+    """The mesh listening port, the advertised mesh port (a relay's, or the listening port), and the join port."""
     settings: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     agent: "subprocess.Popen[bytes] | None" = None
     host: "subprocess.Popen[bytes] | None" = None
@@ -85,7 +88,7 @@ class Node:
 
     @property
     def storage_cfg(self) -> Path:
-        """Where Proxmox VE would have its storages, if this host had any."""
+        """The path of this host's Proxmox VE storage configuration, which need not exist."""
         return self.directory / "pve" / "storage.cfg"
 
     @property
@@ -103,7 +106,7 @@ class Node:
         return self._client
 
     def prepare(self) -> None:
-        """Write the settings and make the directories."""
+        """Write the settings file and create the directories."""
         (self.etc / "conf.d").mkdir(parents=True, exist_ok=True)
         (self.directory / "run").mkdir(exist_ok=True)
         listen, advertised, join = self.ports
@@ -140,24 +143,24 @@ class Node:
     def run(
         self, *arguments: str, check: bool = True, seconds: float = 60.0, stdin: str | None = None
     ) -> "subprocess.CompletedProcess[str]":
-        """A pathmesh command against this node."""
+        """Run a pathmesh command against this node."""
         command = [str(PATHMESH), "--config", str(self.directory / "pathmesh.toml"), "--socket", str(self.socket), *arguments]
-        done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, check=False)
-        if check and done.returncode:
-            raise AssertionError(f"{self.name}: pathmesh {' '.join(arguments)}: exit {done.returncode}: {done.stderr.strip()[-600:]}")
-        return done
+        result = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=seconds, check=False)
+        if check and result.returncode:
+            raise AssertionError(f"{self.name}: pathmesh {' '.join(arguments)}: exit {result.returncode}: {result.stderr.strip()[-600:]}")
+        return result
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
-        """A request to this node's API."""
-        sent = {name.replace("_", "-"): value for name, value in headers.items()}
+        """Send a request to this node's API."""
+        request_headers = {name.replace("_", "-"): value for name, value in headers.items()}
         try:
-            return self.client.ask(method, path, body, sent)
+            return self.client.ask(method, path, body, request_headers)
         except OSError:
             self._hang_up()
             raise
 
     def get(self, path: str) -> Any:
-        """The JSON of a GET that must succeed."""
+        """Send a GET request and return its JSON body. Raises KeyError unless the status is 200."""
         answer = self.ask("GET", path)
         if answer.status != 200:
             raise KeyError(f"{path}: {answer.status} {answer.body[:300]!r}")
@@ -170,28 +173,28 @@ class Node:
         wait_for(f"{self.name}'s simulated host", self.host_socket.exists, START_SECONDS)
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True, prefix: tuple[str, ...] = ()) -> None:
-        """Start the agent and wait until it has the cluster's state. `prefix` is a command that runs it."""
+        """Start the agent and, with `wait`, wait until it has the cluster's state. `prefix` is a wrapper command."""
         self._hang_up()
         self.agent = self._start("agent", ["--config", self.directory / "pathmesh.toml", "agent"], env, prefix)
         if wait:
             self.wait_ready()
 
     def wait_ready(self, seconds: float = START_SECONDS) -> None:
-        """Until the agent answers that it is ready."""
+        """Wait until the agent reports that it is ready."""
         wait_for(f"{self.name}'s agent is ready", lambda: self.alive() and self.ask("GET", "/readyz").status == 200, seconds)
 
     def alive(self) -> bool:
-        """Whether the agent runs; NotReached with its last words if it ended."""
+        """Return True unless the agent has exited. If it has, raise NotReached with the end of its log."""
         if self.agent is not None and self.agent.poll() is not None:
             raise NotReached(f"{self.name}'s agent ended with {self.agent.returncode}: {self.log('agent')[-1500:]}")
         return True
 
     def log(self, what: str) -> str:
-        """What a process of this node has logged."""
+        """Return the log of this node's "agent" or "host" process."""
         return (self.directory / f"{what}.log").read_text(errors="replace")
 
     def stop(self, what: str = "agent", signal_number: int = signal.SIGTERM, seconds: float = 10.0) -> int | None:
-        """End one process of this node and wait for it."""
+        """Signal this node's "agent" or "host" process, wait for it, and return its exit status."""
         process = getattr(self, what)
         setattr(self, what, None)
         if what == "agent":
@@ -208,7 +211,7 @@ class Node:
             raise
 
     def ask_host(self, command: str) -> str:
-        """A command to the simulated multipathd, as its own client would send it."""
+        """Send a command to the simulated multipathd as its own client would, and return the reply."""
         with socket.socket(socket.AF_UNIX) as connection:
             connection.settimeout(10)
             connection.connect(str(self.host_socket))
@@ -231,7 +234,10 @@ class Node:
 
 
 class Cluster:
-    """Nodes that belong together. `relayed` puts a relay before each, so that it can be partitioned; `web` lets each serve its page."""
+    """The nodes of one cluster.
+
+    `relayed` puts a relay in front of each node, so that the cluster can be partitioned. `web` enables each node's web page.
+    """
 
     def __init__(
         self,
@@ -258,7 +264,7 @@ class Cluster:
             self.nodes.append(node)
 
     def start(self, *, hosts: bool = True) -> None:
-        """Start every host and agent: the first node makes the cluster, the others join it by token."""
+        """Start all hosts and agents. The first node creates the cluster, and the others join it with a token."""
         if hosts:
             for node in self.nodes:
                 node.start_host()
@@ -275,16 +281,16 @@ class Cluster:
         self.wait_online()
 
     def wait_online(self, seconds: float = START_SECONDS) -> None:
-        """Until every node sees every node online."""
+        """Wait until every node sees all nodes online."""
         for node in self.nodes:
             wait_for(
-                f"{node.name} sees everybody online",
+                f"{node.name} sees all nodes online",
                 lambda node=node: sum(n["state"] == "online" for n in node.get("/v1/nodes")["nodes"]) == len(self.nodes),
                 seconds,
             )
 
     def partition(self, *sides: "list[Node]") -> None:
-        """Let only nodes of one side talk with each other."""
+        """Partition the network so that only nodes on the same side can communicate."""
         assert self.relays is not None
         side_of_pid = {n.agent.pid: i for i, side in enumerate(sides) for n in side if n.agent is not None}
         side_of_port = {n.ports[1]: i for i, side in enumerate(sides) for n in side}
@@ -297,38 +303,38 @@ class Cluster:
         self.relays.judge(admits)
 
     def heal(self) -> None:
-        """Let everybody talk with everybody."""
+        """Remove the network partition."""
         assert self.relays is not None
         self.relays.judge(lambda _source, _listen: True)
 
     def stop(self) -> None:
-        """End all processes, agents first."""
-        for what in ("agent", "host"):
+        """Stop all processes, agents first."""
+        for process_name in ("agent", "host"):
             for node in self.nodes:
                 with contextlib.suppress(subprocess.TimeoutExpired):
-                    node.stop(what)
+                    node.stop(process_name)
         if self.relays is not None:
             self.relays.stop()
 
 
 def together(*nodes: Node) -> None:
-    """Until each of these nodes talks with each other one, has caught up, and knows the same members."""
+    """Wait until the nodes are all connected to each other, have caught up, and agree on the membership."""
 
     def view(node: Node) -> tuple[tuple[str, ...], ...] | None:
         members = node.get("/v1/members")["members"]
         connected = {member["name"] for member in members if member["connected"] and member["liveness"] == "online"}
-        if not (connected >= {each.name for each in nodes} and (len(nodes) == 1 or node.get("/readyz")["caught_up"])):
+        if not (connected >= {peer.name for peer in nodes} and (len(nodes) == 1 or node.get("/readyz")["caught_up"])):
             return None
         return tuple((member["actor"], member["state"], member["role"]) for member in members)
 
     wait_for(
-        "they are together", lambda: len(views := {view(node) for node in nodes if node.alive()}) == 1 and None not in views, START_SECONDS
+        "the nodes agree", lambda: len(views := {view(node) for node in nodes if node.alive()}) == 1 and None not in views, START_SECONDS
     )
 
 
 @contextlib.contextmanager
 def running(cluster: Cluster, *, hosts: bool = True) -> Iterator[Cluster]:
-    """The cluster started, and stopped at the end whatever happens."""
+    """Start the cluster, and always stop it when the context exits."""
     try:
         cluster.start(hosts=hosts)
         yield cluster

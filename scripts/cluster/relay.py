@@ -1,4 +1,4 @@
-"""A TCP relay that stands between a node's advertised and its listening address, so that connections can be cut from outside."""
+"""TCP relays between each node's advertised and listening ports, which let tests cut connections."""
 
 import asyncio
 import contextlib
@@ -8,11 +8,11 @@ from collections.abc import Callable
 from pathlib import Path
 
 Admits = Callable[[int], bool]
-"""Whether a connection from this local port may pass (the port tells which process it is)."""
+"""A predicate that allows or rejects a connection by its source port, which identifies the process."""
 
 
 def process_of_port(port: int, pids: list[int]) -> int | None:
-    """Which of the processes owns the loopback connection whose own port is `port` (proc(5): net/tcp and fd)."""
+    """Return the process in `pids` that owns the loopback connection with this local port. See net/tcp and fd in proc(5)."""
     inode = None
     for line in Path("/proc/net/tcp").read_text().splitlines()[1:]:
         fields = line.split()
@@ -22,8 +22,8 @@ def process_of_port(port: int, pids: list[int]) -> int | None:
     if inode is None:
         return None
     for pid in pids:
-        with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as found:
-            for fd in found:
+        with contextlib.suppress(OSError), os.scandir(f"/proc/{pid}/fd") as descriptors:
+            for fd in descriptors:
                 with contextlib.suppress(OSError):
                     if Path(fd.path).readlink().name == f"socket:[{inode}]":
                         return pid
@@ -31,7 +31,7 @@ def process_of_port(port: int, pids: list[int]) -> int | None:
 
 
 class Relays:
-    """All relays of a cluster on one thread. `start` and `judge` may be called from any other thread."""
+    """All relays of a cluster, running on one thread. `start` and `set_filter` may be called from any other thread."""
 
     def __init__(self) -> None:
         self._loop = asyncio.new_event_loop()
@@ -41,18 +41,18 @@ class Relays:
         self._open: dict[tuple[int, asyncio.Task[None]], int] = {}
         self._admits: Callable[[int, int], bool] = lambda _source, _target: True
         self.carried = 0
-        """Bytes that went through all relays, both ways."""
+        """The number of bytes forwarded by all relays, in both directions."""
 
     def start(self, listen: int, target: int) -> None:
         """Relay from one loopback port to another."""
         asyncio.run_coroutine_threadsafe(self._listen(listen, target), self._loop).result(5)
 
     def judge(self, admits: Callable[[int, int], bool]) -> None:
-        """From now on let pass only connections for which `admits(source port, listening port)` is true; others are cut at once."""
+        """Allow only connections for which `admits(source port, listening port)` is true, and close the others immediately."""
         asyncio.run_coroutine_threadsafe(self._judge(admits), self._loop).result(5)
 
     def stop(self) -> None:
-        """Cut everything."""
+        """Close all connections and stop the relay thread."""
         asyncio.run_coroutine_threadsafe(self._end(), self._loop).result(5)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join(5)
@@ -78,13 +78,13 @@ class Relays:
             self._open[(listen, task)] = source
             try:
                 if self._admits(source, listen):
-                    there, back = await asyncio.open_connection("127.0.0.1", target)
+                    upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", target)
                     try:
                         async with asyncio.TaskGroup() as group:
-                            group.create_task(self._pump(reader, back))
-                            group.create_task(self._pump(there, writer))
+                            group.create_task(self._pump(reader, upstream_writer))
+                            group.create_task(self._pump(upstream_reader, writer))
                     finally:
-                        back.close()
+                        upstream_writer.close()
             except (OSError, asyncio.CancelledError, ExceptionGroup):
                 pass
             finally:

@@ -10,12 +10,12 @@ HAND_MADE = "3600a098038314353763f505349676e35"
 
 
 def path_id(node: Node, fabric: int) -> str:
-    """The identity of the node's path through one of the two fabrics."""
+    """Return the identity of the node's path through one of the two fabrics."""
     return PathIdentity(PathKind.FC, f"0x2100000e1e00{_number(node):02x}{fabric:02x}", f"0x50014380242b{fabric:02x}01").text()
 
 
 def write_luns(node: Node) -> None:
-    """The LUN file of one node's simulated host: two fabrics, so two paths to each LUN."""
+    """Write the LUN file of a node's simulated host. There are two fabrics, so each LUN has two paths."""
     lines = []
     for index, (wwid, size) in enumerate(SIZES.items()):
         lines += ["[[lun]]", f'wwid = "{wwid}"', 'vendor = "PURE"', 'product = "FlashArray"', 'rev = "8888"', f"size_bytes = {size}"]
@@ -34,7 +34,7 @@ def write_luns(node: Node) -> None:
 
 
 def device(lun: int, fabric: int) -> str:
-    """The sd name of a path."""
+    """Return the kernel device name of a path."""
     return "sd" + "abcd"[2 * lun + fabric - 1]
 
 

@@ -1,4 +1,4 @@
-"""The acceptance scenario on the cluster of the demo: agents on loopback, each with a simulated host."""
+"""The acceptance scenario on the demo cluster: agents on loopback, each with a simulated host."""
 
 import contextlib
 import signal
@@ -10,7 +10,7 @@ from scripts.cluster.sample import HAND_MADE, LUN_A, LUN_B, device, write_luns
 
 
 class Scenario(Acceptance[Node]):
-    """The ten steps; faults are commands to the simulated hosts, and a partition is made by the relays."""
+    """The ten steps, with faults injected through the simulated hosts and partitions through the relays."""
 
     lun_a, lun_b, hand_made = LUN_A, LUN_B, HAND_MADE
 
@@ -19,9 +19,11 @@ class Scenario(Acceptance[Node]):
         self._cluster = cluster
 
     def run(self, node: Node, *words: str, status: int = 0) -> str:
-        done = node.run(*words, check=False)
-        assert done.returncode == status, f"{node.name}: pathmesh {' '.join(words)}: exit {done.returncode}, not {status}: {done.stderr}"
-        return done.stdout
+        result = node.run(*words, check=False)
+        assert result.returncode == status, (
+            f"{node.name}: pathmesh {' '.join(words)}: exit {result.returncode}, not {status}: {result.stderr}"
+        )
+        return result.stdout
 
     def allow_by_hand(self, node: Node, wwid: str) -> None:
         with (node.etc / "wwids").open("a") as file:
@@ -51,7 +53,7 @@ class Scenario(Acceptance[Node]):
         node.ask_host(f"add path {device(1, 2)}")
 
     def remove_tools(self, node: Node) -> None:
-        node.stop("host")  # it takes its socket and its program file with it
+        node.stop("host")  # This also removes its socket and its program file.
 
     def return_tools(self, node: Node) -> None:
         node.start_host()
@@ -70,7 +72,7 @@ class Scenario(Acceptance[Node]):
 
 
 def load_sample(cluster: Cluster) -> None:
-    """The demo's configuration. Waits a while for every host to have it; a slow machine is shown as it is then."""
+    """Load the demo's configuration and wait for the hosts to apply it. On a slow machine, return without error after a timeout."""
     first = cluster.nodes[0]
     first.run("defaults", "set", "polling-interval=5", "no-path-retry=12", "learn-window=0", "--reason", "sample")
     first.run("lun", "add", LUN_A, "--alias", "vmpool-a")
@@ -88,6 +90,6 @@ def _settled(status: dict[str, Any]) -> bool:
 
 
 def write_sample_luns(cluster: Cluster) -> None:
-    """Every node's LUN file."""
+    """Write the LUN file of every node."""
     for node in cluster.nodes:
         write_luns(node)

@@ -1,4 +1,4 @@
-"""What is written into the database of a node that does not run, as if the node had made or heard it."""
+"""Seeding of a stopped node's database with edits, as if the node had written or received them."""
 
 import contextlib
 from collections.abc import AsyncIterator, Mapping
@@ -16,7 +16,7 @@ from store.replica.replica import Replica
 
 
 class Planting:
-    """A node that was made and does not run. Edits are signed with real keys, so the node takes them for what they say."""
+    """A writer of edits for an initialized, stopped node. The edits are signed with real keys, so the node accepts them."""
 
     def __init__(self, database: Database, birth: Birth, own: NodeKeys, replica: Replica, wall: float) -> None:
         self.database = database
@@ -27,11 +27,11 @@ class Planting:
         self.edits: list[SignedEdit] = []
 
     def actor(self, name: str) -> bytes:
-        """The actor of a member that joined here; the node's own too."""
+        """Return the actor of the node itself or of a member that was added with `join`."""
         return self._authors[name][0]
 
     def join(self, name: str, role: Role) -> NodeKeys:
-        """Make somebody a member; its keys."""
+        """Add a member and return its keys."""
         keys, actor = NodeKeys.generate(), name.encode().ljust(16, b".")
         self._authors[name] = (actor, keys)
         endpoint = f"tcp://127.0.0.1:{free_ports(1)[0]}"
@@ -40,7 +40,7 @@ class Planting:
         return keys
 
     def write(self, edits: Mapping[str, Mapping[str, Options | None]]) -> None:
-        """What the named members change, none of them knowing of the others' edits."""
+        """Commit one edit for each named member. The edits are concurrent with each other."""
         clock, lamport = dict(self.replica.fold.clock), self.replica.fold.lamport
         for signed in [self._edit(name, changes, clock, lamport) for name, changes in edits.items()]:
             self.replica.commit(signed)
@@ -48,23 +48,26 @@ class Planting:
 
     def _edit(self, name: str, changes: Mapping[str, Options | None], clock: Mapping[bytes, int], lamport: int) -> SignedEdit:
         actor, keys = self._authors[name]
-        made = Edit(actor, clock.get(actor, 0) + 1, clock, lamport + 1, name, self._wall, frozen_changes(changes), f"by {name}")
-        body = encode_body(made)
-        return seal(made, body, keys.sign(body))
+        edit = Edit(actor, clock.get(actor, 0) + 1, clock, lamport + 1, name, self._wall, frozen_changes(changes), f"by {name}")
+        body = encode_body(edit)
+        return seal(edit, body, keys.sign(body))
 
 
 @contextlib.asynccontextmanager
 async def planting(settings: Settings, wall: float) -> AsyncIterator[Planting]:
-    """Opens a node's database; what was planted, at this wall time, is in it and in its guard afterwards."""
+    """Open a node's database and yield a seeder whose edits have the timestamp `wall`.
+
+    On exit, the edits are committed to the database and recorded in the watermark file.
+    """
     database = await Database.open(settings.node.state_dir)
     try:
         loaded = await database.load()
         birth = decode_birth(loaded.meta.get("node"), settings)
         replica = Replica(birth.cluster_id, verify, (decode_edit(raw) for raw in loaded.log))
-        planted = Planting(database, birth, NodeKeys.load(settings.node.keys_dir), replica, wall)
-        yield planted
-        await database.commit_edits(planted.edits)
-        made, epoch = replica.fold.clock[birth.actor], int.from_bytes(loaded.meta.get("epoch", b""), "big")
-        write_guard(settings.node.state_dir, Guard(birth, epoch, made, made, tuple(replica.registry.active)))
+        seeder = Planting(database, birth, NodeKeys.load(settings.node.keys_dir), replica, wall)
+        yield seeder
+        await database.commit_edits(seeder.edits)
+        counter, epoch = replica.fold.clock[birth.actor], int.from_bytes(loaded.meta.get("epoch", b""), "big")
+        write_guard(settings.node.state_dir, Guard(birth, epoch, counter, counter, tuple(replica.registry.active)))
     finally:
         await database.close()

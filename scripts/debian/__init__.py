@@ -1,1 +1,1 @@
-"""The Debian packages: how they are built, and their trial in bare roots."""
+"""Tools that build the Debian packages and test them in minimal root file systems."""

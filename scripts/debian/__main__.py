@@ -1,4 +1,4 @@
-"""Build the packages for Debian 12 and 13 into dist/, beside the wheel that they are made of and the lock; former ones go."""
+"""Build the packages for Debian 12 and 13 into dist/, with their wheel and the lock file. Earlier builds are deleted."""
 
 import argparse
 import os
@@ -26,8 +26,8 @@ def main() -> None:
     os.umask(0o022)
     out = TREE / "dist"
     out.mkdir(exist_ok=True)
-    for former in (*out.glob("pathmesh_*.deb"), *out.glob("pathmesh-*.whl")):
-        former.unlink()
+    for old_build in (*out.glob("pathmesh_*.deb"), *out.glob("pathmesh-*.whl")):
+        old_build.unlink()
     with tempfile.TemporaryDirectory(prefix="pathmesh-package-") as work:
         wheel = build.wheel(out)
         print(wheel, shutil.copy(LOCK, out), sep="\n", flush=True)
@@ -43,7 +43,7 @@ if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         main()
-    except (LabError, NotReached) as fault:
-        sys.exit(f"scripts/package: {fault}")
+    except (LabError, NotReached) as error:
+        sys.exit(f"scripts/package: {error}")
     except KeyboardInterrupt:
         sys.exit(130)

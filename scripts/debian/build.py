@@ -1,4 +1,4 @@
-"""From the wheel to a Debian package. It needs no root, and the machine need not be of the package's release."""
+"""The build of a Debian package from the wheel. It needs no root, and the build machine may run another release."""
 
 import email.utils
 import gzip
@@ -27,7 +27,7 @@ OVERRIDES = "usr/share/lintian/overrides/pathmesh"
 
 @dataclass(frozen=True)
 class Release:
-    """A release of Debian; `bundled` if its package brings its own libraries."""
+    """A Debian release. `bundled` is true if its package includes the Python libraries."""
 
     name: str
     number: int
@@ -44,31 +44,34 @@ def wheel(out: Path) -> Path:
 
 
 def debian_version(version: str, release: Release) -> str:
-    """A version that dpkg orders as pip orders the wheel's (PEP 440); of one wheel, the later release's package is the newer."""
+    """Return a version that dpkg orders as pip orders wheel versions (PEP 440).
+
+    For the same wheel, the package for the later Debian release has the higher version.
+    """
     public, plus, local = version.partition("+")
     public = re.sub(r"(?<=\d)(a|b|rc)", r"~\1", public).replace(".dev", "~~dev").replace(".post", "+post")
     return f"{public}{plus}{local}-1~deb{release.number}"
 
 
 def unit() -> str:
-    """The unit of an installation by pip, for the package's program."""
+    """Return the systemd unit for pip installations, adapted to the package's program path."""
     text = (TREE / "packaging/pathmesh.service").read_text()
     return text.replace("=/opt/pathmesh/bin/", "=/usr/bin/").replace("\nDocumentation=", "\nDocumentation=man:pathmesh(1) ")
 
 
 def package(wheel: Path, release: Release, work: Path, out: Path) -> Path:
-    """Build the package of one release into `out`, by way of the new directory `work`."""
+    """Build the package for one release into `out`, staging it in the new directory `work`."""
     tree = work / "tree"
     private = tree / "usr/lib/pathmesh"
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(private)
     (project,) = distributions(path=[str(private)])
-    version, moment = debian_version(project.version, release), _moment()
-    files = _program_files() | _documents(version, release, moment)
+    version, timestamp = debian_version(project.version, release), _moment()
+    files = _program_files() | _documents(version, release, timestamp)
     if release.bundled:
-        brought = libraries.bundle(project, private, work / "libraries")
+        bundled = libraries.bundle(project, private, work / "libraries")
         files[f"{DOCS}/copyright"] += "\nThese libraries are brought along. The authors and the licence of each are in\n"
-        files[f"{DOCS}/copyright"] += "/usr/lib/pathmesh/*.dist-info.\n\n" + "".join(f"  {each}\n" for each in brought)
+        files[f"{DOCS}/copyright"] += "/usr/lib/pathmesh/*.dist-info.\n\n" + "".join(f"  {library}\n" for library in bundled)
         files[OVERRIDES] += (FILES / "bundled.lintian-overrides").read_text()
         architecture, depends = run("dpkg", "--print-architecture").strip(), list(libraries.BUNDLED_DEPENDS)
     else:
@@ -77,9 +80,9 @@ def package(wheel: Path, release: Release, work: Path, out: Path) -> Path:
         _write(tree / name, text)
     _copy_manual(tree / DOCS)
     _control(tree, version=version, architecture=architecture, depends=", ".join(depends), release=str(release.number))
-    made = out / f"pathmesh_{version}_{architecture}.deb"
-    run("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, made, env={"SOURCE_DATE_EPOCH": str(moment)})
-    return made
+    deb = out / f"pathmesh_{version}_{architecture}.deb"
+    run("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, deb, env={"SOURCE_DATE_EPOCH": str(timestamp)})
+    return deb
 
 
 def _program_files() -> dict[str, str]:
@@ -89,24 +92,24 @@ def _program_files() -> dict[str, str]:
         CONFFILE: settings.example(),
         "usr/share/bash-completion/completions/pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "bash_source"}),
         "usr/share/zsh/vendor-completions/_pathmesh": run(PATHMESH, env={"_PATHMESH_COMPLETE": "zsh_source"}),
-        # Made on the host, so that it fits the version of click that answers there.
+        # Generated on the host, so that it matches the version of click installed there.
         "usr/share/fish/vendor_completions.d/pathmesh.fish": "_PATHMESH_COMPLETE=fish_source pathmesh | source\n",
     }
 
 
-def _documents(version: str, release: Release, moment: int) -> dict[str, str]:
-    pages = manual.pages(version.partition("+")[0], time.strftime("%Y-%m-%d", time.gmtime(moment)))
+def _documents(version: str, release: Release, timestamp: int) -> dict[str, str]:
+    pages = manual.pages(version.partition("+")[0], time.strftime("%Y-%m-%d", time.gmtime(timestamp)))
     return {f"usr/share/man/man{name[-1]}/{name}.gz": text for name, text in pages.items()} | {
         f"{DOCS}/copyright": (FILES / "copyright").read_text(),
         OVERRIDES: (FILES / "lintian-overrides").read_text(),
         f"{DOCS}/changelog.Debian.gz": f"pathmesh ({version}) {release.name}; urgency=medium\n\n"
         f"  * Built for Debian {release.number}. The changes are in the history of the repository.\n\n"
-        f" -- {_maintainer()}  {email.utils.formatdate(moment)}\n",
+        f" -- {_maintainer()}  {email.utils.formatdate(timestamp)}\n",
     }
 
 
 def _copy_manual(target: Path) -> None:
-    """As it lies in the tree, so that its links hold."""
+    """Copy the manual with the directory layout of the source tree, so that its links work."""
     for pattern in ("*.md", "docs/**/*", "packaging/README.md", "packaging/pathmesh.*", "packaging/monitoring/*"):
         for path in filter(Path.is_file, TREE.glob(pattern)):
             copy = target / path.relative_to(TREE)
@@ -132,13 +135,16 @@ def _write(path: Path, text: str) -> None:
 
 
 def _maintainer() -> str:
-    """Who builds may say so, as with Debian's tools. The field needs an address; the default is one that cannot exist (RFC 2606)."""
+    """Return the maintainer from DEBFULLNAME and DEBEMAIL, as Debian's tools do.
+
+    The field requires an address, so the default is one that cannot exist (RFC 2606).
+    """
     name, address = email.utils.parseaddr(os.environ.get("DEBEMAIL", ""))
     return f"{os.environ.get('DEBFULLNAME') or name or 'Pathmesh project'} <{address or 'noreply@pathmesh.invalid'}>"
 
 
 def _moment() -> int:
-    """The time of all files: that of the commit, so that it gives the same package again."""
+    """Return the timestamp for all files. It defaults to the commit time, which makes the build reproducible."""
     if given := os.environ.get("SOURCE_DATE_EPOCH"):
         return int(given)
     return int(run("git", "log", "-1", "--format=%ct", cwd=TREE) if (TREE / ".git").exists() else time.time())

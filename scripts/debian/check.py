@@ -1,4 +1,4 @@
-"""The life of the packages on a host, from installing to purging, in a bare root of each release."""
+"""Lifecycle tests of the packages, from installation to purge, in a minimal root file system of each release."""
 
 import contextlib
 import re
@@ -18,23 +18,23 @@ from scripts.hostlab.packages import Archive
 
 
 def check(packages: Mapping[Release, Path], work: Path) -> None:
-    """Try both packages side by side, below the new directory `work`. Raises LabError or NotReached at the first thing that is wrong."""
+    """Test both packages in parallel under the new directory `work`. Raises LabError or NotReached at the first failure."""
     need(["perl", "unshare", "nsenter", "mount"], "checking the packages")
     Archive(work / "archive").unpack(["mmdebstrap"], work / "tools")
-    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as running:  # the roots end first, and so the threads
-        list(pool.map(lambda each: bootstrap(each.name, work / "tools/usr/bin/mmdebstrap", work / each.name), RELEASES))
+    with ThreadPoolExecutor() as pool, contextlib.ExitStack() as running:  # The roots stop first, which ends the threads.
+        list(pool.map(lambda dist: bootstrap(dist.name, work / "tools/usr/bin/mmdebstrap", work / dist.name), RELEASES))
         trials = []
         for release in RELEASES:
-            for of, package in packages.items():
-                shutil.copy(package, work / release.name / f"srv/{of.name}.deb")
+            for target, package in packages.items():
+                shutil.copy(package, work / release.name / f"srv/{target.name}.deb")
             _older(packages[release], work / f"older-{release.name}", work / release.name / "srv/older.deb")
             trials.append(Trial(running.enter_context(booted(work / release.name)), release))
-        for done in as_completed(pool.submit(trial.run) for trial in trials):
-            done.result()
+        for future in as_completed(pool.submit(trial.run) for trial in trials):
+            future.result()
 
 
 def _older(package: Path, tree: Path, made: Path) -> None:
-    """The same program under a lower version, with another conffile and a module that has gone since."""
+    """Repack a package with a lower version, a different conffile, and a module that the current version lacks."""
     run("dpkg-deb", "--raw-extract", package, tree)
     control = tree / "DEBIAN/control"
     control.write_text(re.sub(r"(?m)^Version: .*", r"\g<0>~older", control.read_text()))
@@ -45,7 +45,7 @@ def _older(package: Path, tree: Path, made: Path) -> None:
 
 
 class Trial:
-    """The steps in one root; each goes on from where the one before ended."""
+    """The test steps for one root. Each step starts from the state that the previous one left."""
 
     def __init__(self, root: Root, release: Release) -> None:
         self._root, self._sh, self._release = root, root.sh, release
@@ -53,7 +53,7 @@ class Trial:
         self._installing = f"dpkg --force-confold --install /srv/{release.name}.deb"
 
     def run(self) -> None:
-        """Take all steps, and tell of each."""
+        """Run all steps and print the result of each."""
         steps = [self._install, self._cluster_of_three, self._groups_and_completion, self._upgrade, self._remove_and_install_again]
         if self._release == BOOKWORM:
             steps += [self._upgrade_to_debian_13, self._purge]
@@ -63,8 +63,8 @@ class Trial:
             began, title = time.monotonic(), f"Debian {self._release.number}:{step.__name__.replace('_', ' ')}"
             try:
                 step()
-            except (LabError, NotReached) as fault:
-                raise LabError(f"{title}: {fault}\n{self._sh('journalctl --no-pager --lines=30')}") from fault
+            except (LabError, NotReached) as error:
+                raise LabError(f"{title}: {error}\n{self._sh('journalctl --no-pager --lines=30')}") from error
             print(f"ok  {title} ({time.monotonic() - began:.0f} s)", flush=True)
 
     def _install(self) -> None:
@@ -118,18 +118,18 @@ class Trial:
         )
 
     def _come_over_from_opt(self) -> None:
-        """A copy of the program stands for what pip installs; unit and link are those of that way."""
+        """Migrate from a pip installation, simulated by a copy of the program with that installation's unit and symlink."""
         self._sh(f"""
             mkdir -p /opt/pathmesh/bin; cp -a /usr/lib/pathmesh /opt/pathmesh/lib; cp /usr/bin/pathmesh /opt/pathmesh/bin
             sed -i s,/usr/lib/pathmesh,/opt/pathmesh/lib, /opt/pathmesh/bin/pathmesh; ln -s /opt/pathmesh/bin/pathmesh /usr/local/bin
             cp /{DOCS}/packaging/pathmesh.service /etc/systemd/system; systemctl reenable pathmesh; systemctl restart pathmesh
         """)
         with self._restarts_with_all_kept():
-            running = self._property("MainPID")
+            pid = self._property("MainPID")
             self._sh(f"cp /{CONFFILE} /srv; dpkg --purge pathmesh; cp /srv/pathmesh.toml /{CONFFILE}")
-            said = self._sh(self._installing).partition("To go over to the package")[2]
-            _expect("the agent from /opt", self._property("MainPID"), running)
-            commands = "\n".join(re.findall(r"(?m)^    (\S.*)", said))
+            instructions = self._sh(self._installing).partition("To go over to the package")[2]
+            _expect("the agent from /opt", self._property("MainPID"), pid)
+            commands = "\n".join(re.findall(r"(?m)^    (\S.*)", instructions))
             _expect("the manual has the same commands", commands in (TREE / "packaging/README.md").read_text(), True)
             self._sh(f"{commands}\nrm -r /opt/pathmesh; test -e /etc/systemd/system/multi-user.target.wants/pathmesh.service")
         self._sh(f"grep -a /usr/bin/pathmesh /proc/{self._property('MainPID')}/cmdline")
@@ -144,15 +144,15 @@ class Trial:
 
     def _lintian(self) -> None:
         self._root.apt("install lintian")
-        if said := self._sh(f"runuser -u reader -- lintian --fail-on error /srv/{BOOKWORM.name}.deb /srv/{TRIXIE.name}.deb"):
-            print(said)
+        if output := self._sh(f"runuser -u reader -- lintian --fail-on error /srv/{BOOKWORM.name}.deb /srv/{TRIXIE.name}.deb"):
+            print(output)
 
     @contextlib.contextmanager
     def _restarts_with_all_kept(self) -> Iterator[None]:
-        state, files, life = self._cluster.state(), self._multipath_files(), self._property("InvocationID")
+        state, files, invocation = self._cluster.state(), self._multipath_files(), self._property("InvocationID")
         yield
         _expect("the agent", self._property("ActiveState"), "active")
-        _expect("the agent was started anew", self._property("InvocationID") != life, True)
+        _expect("the agent was started anew", self._property("InvocationID") != invocation, True)
         self._cluster.settle()
         _expect("the state", self._cluster.state(), state)
         _expect("/etc/multipath", self._multipath_files(), files)
@@ -165,6 +165,6 @@ class Trial:
         return self._sh(f"systemctl show --value --property={name} pathmesh")
 
 
-def _expect(what: str, found: object, wanted: object) -> None:
-    if found != wanted:
-        raise LabError(f"{what}: {found!r}, but should be {wanted!r}")
+def _expect(what: str, actual: object, wanted: object) -> None:
+    if actual != wanted:
+        raise LabError(f"{what}: {actual!r}, but should be {wanted!r}")

@@ -1,4 +1,4 @@
-"""Three nodes on simulated hosts in one root. n1 is the host as the package makes it: its unit, its conffile, its directories."""
+"""Three nodes with simulated hosts in one root. Node n1 uses the package's own unit, conffile and directories."""
 
 import json
 from typing import Any
@@ -29,7 +29,7 @@ debounce_ms = 200
 
 
 class Cluster:
-    """The three, run by the installed program."""
+    """The three nodes, run by the installed program."""
 
     def __init__(self, root: Root) -> None:
         self._root = root
@@ -37,7 +37,7 @@ class Cluster:
         self._retries = 10
 
     def found(self) -> None:
-        """Set it up as the manual says, with the LUNs `vm-a` and `vm-b`."""
+        """Set up the cluster as the manual describes, with the LUNs `vm-a` and `vm-b`."""
         self._prepare()
         sh = self._root.sh
         sh("systemctl daemon-reload; systemctl start simulated-host@n{1,2,3}")
@@ -48,7 +48,7 @@ class Cluster:
         self.change()
 
     def change(self) -> None:
-        """Write a change on n1, and wait until the hosts of all three have it."""
+        """Make a change on n1 and wait until all three hosts have it."""
         self._retries += 1
         self._root.sh(f"pathmesh lun set vm-a no-path-retry={self._retries}")
         for node in self._nodes:
@@ -63,17 +63,17 @@ class Cluster:
         self.settle()
 
     def settle(self) -> None:
-        """Wait until all three have applied all."""
+        """Wait until all three nodes have applied the configuration."""
         self._root.sh("timeout 90 pathmesh config rollout --wait")
 
     def state(self) -> tuple[Any, ...]:
-        """What n1 must not lose: members, configuration, keys and settings."""
+        """Return the state that n1 must preserve: members, configuration, keys and settings."""
         members = json.loads(self._root.sh("pathmesh member ls --json"))["members"]
         rest = self._root.sh(f"pathmesh config export; sha256sum /etc/pathmesh/keys/* /{CONFFILE}")
-        return sorted((each["name"], each["actor"], each["role"]) for each in members), rest
+        return sorted((member["name"], member["actor"], member["role"]) for member in members), rest
 
     def map_names(self) -> set[str]:
-        """What the maps of n1 are called after its multipathd has read its files anew."""
+        """Reconfigure the multipathd of n1 and return the names of its maps."""
         self._nodes[0].ask_host("reconfigure")
         return set(self._nodes[0].ask_host('show maps raw format "%n"').split())
 

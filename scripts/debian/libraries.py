@@ -1,4 +1,4 @@
-"""The libraries that the wheel needs: as Debian's packages, or brought along in the locked versions."""
+"""The wheel's dependencies, either as Debian package relations or bundled in their locked versions."""
 
 import platform
 import shutil
@@ -20,42 +20,45 @@ _RELATIONS = {">=": ">=", "<": "<<"}
 
 def _needs(project: Distribution, python: str) -> list[Requirement]:
     environment = {"extra": "", "python_version": python, "python_full_version": f"{python}.2"}
-    return [each for each in map(Requirement, project.requires or ()) if each.marker is None or each.marker.evaluate(environment)]
+    return [req for req in map(Requirement, project.requires or ()) if req.marker is None or req.marker.evaluate(environment)]
 
 
 def of_debian(project: Distribution) -> list[str]:
-    """The relations to the packages of Debian 13 that stand for what the project requires."""
-    found = ["python3 (>= 3.13)"]
-    for each in _needs(project, "3.13"):
-        name = canonicalize_name(each.name)
+    """Return the Debian 13 package relations that correspond to the project's requirements."""
+    depends = ["python3 (>= 3.13)"]
+    for requirement in _needs(project, "3.13"):
+        name = canonicalize_name(requirement.name)
         package = f"python3-{_DEBIAN_NAMES.get(name, name)}"
-        if any(bound.operator not in _RELATIONS for bound in each.specifier):
-            raise LabError(f"pyproject.toml: {each} cannot be said to dpkg", "bound a library by >= and < only")
-        found += sorted(f"{package} ({_RELATIONS[bound.operator]} {bound.version})" for bound in each.specifier) or [package]
-    return found
+        if any(bound.operator not in _RELATIONS for bound in requirement.specifier):
+            raise LabError(f"pyproject.toml: {requirement} cannot be expressed as a dpkg relation", "bound a library by >= and < only")
+        depends += sorted(f"{package} ({_RELATIONS[bound.operator]} {bound.version})" for bound in requirement.specifier) or [package]
+    return depends
 
 
 def bundle(project: Distribution, target: Path, work: Path) -> list[str]:
-    """Put into `target` what the project needs on Debian 12, with licences and without the lock's tools; their names and versions."""
+    """Copy the libraries needed on Debian 12 into `target`, and return their names and versions.
+
+    Licences are included. The build tools in the lock file are not.
+    """
     tags = ["manylinux2014", *(f"manylinux_2_{minor}" for minor in range(17, 37))]
     run(
         sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "--no-deps", "--require-hashes",
         "--only-binary=:all:", "--python-version=3.11", *(f"--platform={tag}_{platform.machine()}" for tag in reversed(tags)),
         "--target", work, "--requirement", LOCK,
     )  # fmt: skip
-    locked = {canonicalize_name(each.name): each for each in distributions(path=[str(work)])}
-    taken: dict[str, Distribution] = {}
-    wanted = _needs(project, "3.11")
-    while wanted:
-        name = canonicalize_name(wanted.pop().name)
+    locked = {canonicalize_name(library.name): library for library in distributions(path=[str(work)])}
+    bundled: dict[str, Distribution] = {}
+    pending = _needs(project, "3.11")
+    while pending:
+        name = canonicalize_name(pending.pop().name)
         if name not in locked:
             raise LabError(f"{LOCK} lacks {name}", "run ./scripts/lock")
-        if name not in taken:
-            taken[name] = locked[name]
-            wanted += _needs(locked[name], "3.11")
-    for library in taken.values():
+        if name not in bundled:
+            bundled[name] = locked[name]
+            pending += _needs(locked[name], "3.11")
+    for library in bundled.values():
         for file in library.files or ():
             if not {"..", "tests", "__pycache__"} & set(file.parts):
                 (target / file).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(work / file, target / file)
-    return [f"{name} {taken[name].version}" for name in sorted(taken)]
+    return [f"{name} {bundled[name].version}" for name in sorted(bundled)]

@@ -1,4 +1,4 @@
-"""The manual pages, in man(7), from the help of the commands and the table of settings."""
+"""Manual pages in man(7) format, generated from the command help and the settings table."""
 
 import inspect
 import re
@@ -12,7 +12,7 @@ from agent.settings.file import DEFAULT_PATH, TABLES, kind_of
 
 
 def pages(version: str, date: str) -> dict[str, str]:
-    """The text of each page by its file's name: `pathmesh.1`, one for each command with its subcommands, and `pathmesh.toml.5`."""
+    """Return the pages by file name: `pathmesh.1`, one for each command with its subcommands, and `pathmesh.toml.5`."""
 
     def page(name: str, section: int, summary: str, body: Iterable[str]) -> tuple[str, str]:
         head = [f'.TH {name.upper()} {section} {date} "Pathmesh {version}"', ".nh", ".ad l", ".SH NAME", f"{name} \\- {escaped(summary)}"]
@@ -23,14 +23,14 @@ def pages(version: str, date: str) -> dict[str, str]:
     return dict(
         [
             page("pathmesh", 1, _summary(top), [*_command(top), *_overview(top)]),
-            *(page(f"pathmesh-{each.info_name}", 1, _summary(each), [*_command(each), *_subcommands(each)]) for each in _children(top)),
+            *(page(f"pathmesh-{sub.info_name}", 1, _summary(sub), [*_command(sub), *_subcommands(sub)]) for sub in _children(top)),
             page("pathmesh.toml", 5, "the settings of one Pathmesh node", _settings()),
         ]
     )
 
 
 def escaped(line: str) -> str:
-    """One line of text that roff prints as it is; what stands between backticks is bold."""
+    """Escape a line so that roff prints it literally. Text between backticks becomes bold."""
     line = line.translate({ord("\\"): r"\e", ord("-"): r"\-", ord("'"): r"\(aq", ord("~"): r"\(ti", ord("^"): r"\(ha"})
     line = re.sub(r"`([^`]+)`", r"\\fB\1\\fR", line)
     return rf"\&{line}" if line.startswith(".") else line
@@ -60,14 +60,14 @@ def _command(context: click.Context) -> Iterator[str]:
 def _subcommands(context: click.Context, heading: tuple[str, ...] = (".SH COMMANDS",)) -> Iterator[str]:
     if children := list(_children(context)):
         yield from heading
-    for each in children:
-        yield from (f".SS {_usage(each)}", *_prose(each), *_options(each), *_subcommands(each, ()))
+    for child in children:
+        yield from (f".SS {_usage(child)}", *_prose(child), *_options(child), *_subcommands(child, ()))
 
 
 def _overview(context: click.Context) -> Iterator[str]:
     yield ".SH COMMANDS"
-    for each in _children(context):
-        yield from (".TP", escaped(f"`pathmesh-{each.info_name}`(1)"), escaped(_summary(each)))
+    for child in _children(context):
+        yield from (".TP", escaped(f"`pathmesh-{child.info_name}`(1)"), escaped(_summary(child)))
 
 
 def _prose(context: click.Context) -> Iterator[str]:

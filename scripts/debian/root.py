@@ -1,4 +1,4 @@
-"""A bare Debian root with its systemd running, in namespaces of its own: no disks, no network but its loopback."""
+"""A minimal Debian root that runs systemd in its own namespaces, with no disks and only a loopback network."""
 
 import contextlib
 import os
@@ -16,36 +16,39 @@ from scripts.hostlab.packages import network_options, sources_of
 
 _ENVIRONMENT = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 _MAY_RUN = ("systemd-journald", "pathmesh", "peer", "simulated-host")
-"""All other units are skipped: the real multipathd and udev are installed, and have no business with this machine's kernel."""
+"""The only units that may start. The real multipathd and udev are installed but must not touch this machine's kernel."""
 
 
 @dataclass(frozen=True)
 class Root:
-    """Its directory on this machine, and its systemd."""
+    """A running root: its directory on this machine and the PID of its systemd."""
 
     path: Path
     pid: int
 
     def sh(self, script: str, *, online: bool = False) -> str:
-        """All that a script of bash says in it; LabError if it fails. `online` gives it the machine's network, for downloads."""
+        """Run a bash script in the root and return its combined output. Raises LabError if it fails.
+
+        `online` gives the script the machine's network, for downloads.
+        """
         enter = ["nsenter", f"--target={self.pid}", "--mount", "--pid", "--uts", "--ipc", *([] if online else ["--net"])]
         proxies = {name: value for name, value in os.environ.items() if online and name.lower().endswith("_proxy")}
-        done = subprocess.run(
+        result = subprocess.run(
             [*enter, "timeout", "900", "bash", "-euo", "pipefail", "-c", script], env=_ENVIRONMENT | proxies, stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace", check=False,
         )  # fmt: skip
-        if done.returncode:
-            raise LabError(f"{self.path.name}: {script}: exit {done.returncode}\n{done.stdout[-6000:]}")
-        return done.stdout.strip()
+        if result.returncode:
+            raise LabError(f"{self.path.name}: {script}: exit {result.returncode}\n{result.stdout[-6000:]}")
+        return result.stdout.strip()
 
     def apt(self, arguments: str) -> str:
-        """Run apt-get, for an admin who keeps the files that they changed."""
+        """Run apt-get, keeping locally modified configuration files."""
         command = f"apt-get -qy --no-install-recommends -oDpkg::Use-Pty=0 -oDpkg::Options::=--force-confold {arguments}"
         self.sh(f"{command} --download-only", online=True)
         return self.sh(command)
 
     def use_sources(self, release: str) -> None:
-        """Take packages from this release from now on."""
+        """Switch the package sources to the given release."""
         self.sh("rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*")
         with tempfile.TemporaryDirectory() as directory:
             for path in sources_of(release, Path(directory)):
@@ -54,7 +57,7 @@ class Root:
 
 
 def bootstrap(release: str, mmdebstrap: Path, path: Path) -> None:
-    """Make the root at `path`: what is essential, apt and systemd."""
+    """Create a root at `path` with the essential packages, apt and systemd."""
     with tempfile.TemporaryDirectory() as directory:
         run(
             "unshare", "--mount", "perl", mmdebstrap, "--quiet", "--mode=root", "--variant=apt", "--format=directory", "--include=systemd",
@@ -71,7 +74,7 @@ def bootstrap(release: str, mmdebstrap: Path, path: Path) -> None:
 
 @contextlib.contextmanager
 def booted(path: Path) -> Iterator[Root]:
-    """The root, running. Afterwards nothing is left of it but its directory."""
+    """Boot the root and yield it. On exit, only its directory remains."""
     unshare = ["unshare", "--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--kill-child", Path(__file__).with_name("boot"), path]
     with _control_group() as group:
         command = ["sh", "-c", 'echo $$ > "$0/cgroup.procs" && exec setpriv --pdeathsig=KILL "$@"', group, *unshare]
@@ -93,7 +96,7 @@ def booted(path: Path) -> Iterator[Root]:
 
 @contextlib.contextmanager
 def _control_group() -> Iterator[Path]:
-    """A new group below that of this process, for a systemd to have as its own."""
+    """Yield a new cgroup below that of this process, for the root's systemd to manage."""
     mounts = [words[1] for words in map(str.split, Path("/proc/mounts").read_text().splitlines()) if words[2] == "cgroup2"]
     if not mounts or not os.access(mounts[0], os.W_OK):
         raise LabError("no writable cgroup2 file system is mounted", "the systemd of each root needs one; run this on a (virtual) machine")

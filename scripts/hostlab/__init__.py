@@ -1,1 +1,1 @@
-"""A lab with the real host: kernel, multipathd, LVM and iSCSI in User-Mode Linux guests, and our agent in them."""
+"""A test lab that runs the agent with a real kernel, multipathd, LVM and iSCSI in User-Mode Linux guests."""

@@ -15,7 +15,7 @@ NAMESPACE = "pathmesh-lab"
 
 
 def main() -> int:
-    """Do what the command line says; the exit status."""
+    """Run the subcommand and return the exit status."""
     parser = argparse.ArgumentParser(prog="scripts/lab", description="The real host in User-Mode Linux guests. See docs/lab.md.")
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
     build = commands.add_parser("build", help="build the images, if they are not there")
@@ -37,59 +37,59 @@ def main() -> int:
     commands.add_parser("status", help="which guests run").set_defaults(do=_status)
     commands.add_parser("down", help="end the guests and remove their networks and disks").set_defaults(do=_down)
     commands.add_parser("scenario", help="the acceptance scenario on three guests of its own").set_defaults(do=_scenario)
-    chosen = parser.parse_args()
+    args = parser.parse_args()
     try:
-        return int(chosen.do(chosen))
-    except LabError as fault:
-        print(f"lab: {fault}", file=sys.stderr)
+        return int(args.do(args))
+    except LabError as error:
+        print(f"lab: {error}", file=sys.stderr)
         return 1
-    except AssertionError as fault:
-        print(f"lab: {fault}", file=sys.stderr)
+    except AssertionError as error:
+        print(f"lab: {error}", file=sys.stderr)
         return 1
 
 
-def _build(chosen: argparse.Namespace) -> int:
+def _build(args: argparse.Namespace) -> int:
     say = functools.partial(print, flush=True)
-    if chosen.nvme:
+    if args.nvme:
         qemu.build(say)
     else:
-        image.build([chosen.release] if chosen.release else image.RELEASES, say)
+        image.build([args.release] if args.release else image.RELEASES, say)
     return 0
 
 
-def _up(chosen: argparse.Namespace) -> int:
-    if not 1 <= chosen.guests <= MAX_GUESTS:
-        raise LabError(f"{chosen.guests} guests: from 1 to {MAX_GUESTS}")
+def _up(args: argparse.Namespace) -> int:
+    if not 1 <= args.guests <= MAX_GUESTS:
+        raise LabError(f"{args.guests} guests: from 1 to {MAX_GUESTS}")
     if found(common_directory()) is not None:
         raise LabError("the lab is up already", "./scripts/lab down")
-    lab = Lab(common_directory(), NAMESPACE, chosen.release)
-    lab.up([f"n{number}" for number in range(1, chosen.guests + 1)])
-    if chosen.luns:
-        each([Node(guest) for guest in lab.guests], lambda node: node.san.up(chosen.luns))
+    lab = Lab(common_directory(), NAMESPACE, args.release)
+    lab.up([f"n{number}" for number in range(1, args.guests + 1)])
+    if args.luns:
+        each([Node(guest) for guest in lab.guests], lambda node: node.san.up(args.luns))
     print(f"{len(lab.guests)} guests run; try: ./scripts/lab run 1 multipathd show paths")
     return 0
 
 
-def _run(chosen: argparse.Namespace) -> int:
-    if not chosen.words:
+def _run(args: argparse.Namespace) -> int:
+    if not args.words:
         raise LabError("no command", "./scripts/lab run 1 multipath -ll")
-    guest = _lab().guest(chosen.guest)
+    guest = _lab().guest(args.guest)
     try:
-        done = guest.run(chosen.words if len(chosen.words) > 1 else chosen.words[0], check=False, seconds=chosen.timeout)
-    except OSError as fault:
-        raise LabError(f"guest {guest.name} does not answer: {fault}") from fault
-    sys.stdout.write(done.out)
-    sys.stderr.write(done.err)
-    return done.code if done.code >= 0 else 128 - done.code
+        result = guest.run(args.words if len(args.words) > 1 else args.words[0], check=False, seconds=args.timeout)
+    except OSError as error:
+        raise LabError(f"guest {guest.name} does not answer: {error}") from error
+    sys.stdout.write(result.out)
+    sys.stderr.write(result.err)
+    return result.code if result.code >= 0 else 128 - result.code
 
 
-def _cluster(_chosen: argparse.Namespace) -> int:
+def _cluster(_args: argparse.Namespace) -> int:
     make_cluster([Node(guest) for guest in _lab().guests])
     print(_lab().guests[0].run(["pathmesh", "status"]).out, end="")
     return 0
 
 
-def _status(_chosen: argparse.Namespace) -> int:
+def _status(_args: argparse.Namespace) -> int:
     lab = found(common_directory())
     if lab is None:
         print("the lab is down")
@@ -100,7 +100,7 @@ def _status(_chosen: argparse.Namespace) -> int:
     return 0
 
 
-def _down(_chosen: argparse.Namespace) -> int:
+def _down(_args: argparse.Namespace) -> int:
     lab = found(common_directory())
     if lab is None:
         lab = Lab(common_directory(), NAMESPACE)
@@ -108,7 +108,7 @@ def _down(_chosen: argparse.Namespace) -> int:
     return 0
 
 
-def _scenario(_chosen: argparse.Namespace) -> int:
+def _scenario(_args: argparse.Namespace) -> int:
     return 0 if play(lambda line: print(line, flush=True)) else 1
 
 

@@ -1,4 +1,4 @@
-"""Where the lab keeps what it built: a directory outside every tree, its entries named by a hash of what they were made from."""
+"""The lab's build cache: a directory outside the source tree whose entries are named by a hash of their inputs."""
 
 import contextlib
 import fcntl
@@ -16,21 +16,24 @@ TREE = Path(__file__).resolve().parents[2]
 
 
 def cache_dir() -> Path:
-    """The directory: `PATHMESH_LAB_DIR`, or `pathmesh-lab` in the user's cache."""
-    own = os.environ.get("PATHMESH_LAB_DIR")
-    if own:
-        return Path(own).absolute()
+    """Return `PATHMESH_LAB_DIR` if it is set, or else `pathmesh-lab` in the user's cache directory."""
+    override = os.environ.get("PATHMESH_LAB_DIR")
+    if override:
+        return Path(override).absolute()
     return Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute() / "pathmesh-lab"
 
 
-def entry(kind: str, *made_from: object) -> Path:
-    """The path of the entry of this kind that is made from these things; it may not be there yet."""
-    digest = hashlib.sha256("\0".join(map(str, made_from)).encode()).hexdigest()[:16]
+def entry(kind: str, *inputs: object) -> Path:
+    """Return the path of the cache entry for this kind and these inputs. The entry may not exist yet."""
+    digest = hashlib.sha256("\0".join(map(str, inputs)).encode()).hexdigest()[:16]
     return cache_dir() / f"{kind}-{digest}"
 
 
 def build(target: Path, make: Callable[[Path], None]) -> Path:
-    """Make an entry if it is absent: beside its place, under a lock, and renamed when it is whole. Older entries of its kind then go."""
+    """Build a cache entry unless it exists, and delete older entries of the same kind.
+
+    `make` runs under a lock in a temporary sibling directory, which is renamed to `target` when it is complete.
+    """
     if target.is_dir():
         return target
     target.parent.mkdir(parents=True, exist_ok=True)
@@ -38,8 +41,8 @@ def build(target: Path, make: Callable[[Path], None]) -> Path:
     with _locked(target.parent / f"{kind}.lock"):
         if target.is_dir():
             return target
-        for left in target.parent.glob(f".{kind}-*"):  # of a build that was ended
-            shutil.rmtree(left)
+        for leftover in target.parent.glob(f".{kind}-*"):  # Left by an interrupted build.
+            shutil.rmtree(leftover)
         unfinished = Path(tempfile.mkdtemp(prefix=f".{target.name}.", dir=target.parent))
         unfinished.chmod(0o755)
         try:
@@ -55,7 +58,7 @@ def build(target: Path, make: Callable[[Path], None]) -> Path:
 
 
 def need(tools: Sequence[str], purpose: str) -> None:
-    """Check that programs are there; LabError naming those that are not."""
+    """Raise a LabError that lists the missing programs, if there are any."""
     path = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"
     missing = [tool for tool in tools if shutil.which(tool, path=path) is None]
     if missing:
@@ -71,26 +74,26 @@ _PACKAGES = {
 
 
 def run(*command: str | Path, cwd: Path | None = None, env: dict[str, str] | None = None, seconds: float = 900) -> str:
-    """A program that must succeed; its output. LabError with its last words if it does not."""
-    words = [str(word) for word in command]
+    """Run a program and return its output. Raises LabError with its last error lines if it fails."""
+    argv = [str(word) for word in command]
     search = {"PATH": f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"}
     try:
-        done = subprocess.run(
-            words, cwd=cwd, env={**os.environ, **search, **(env or {})}, stdin=subprocess.DEVNULL, capture_output=True, text=True,
+        result = subprocess.run(
+            argv, cwd=cwd, env={**os.environ, **search, **(env or {})}, stdin=subprocess.DEVNULL, capture_output=True, text=True,
             errors="replace", timeout=seconds, check=False,
         )  # fmt: skip
-    except (OSError, subprocess.TimeoutExpired) as fault:
-        raise LabError(f"{words[0]}: {fault}") from fault
-    if done.returncode:
-        said = [line for line in (done.stderr or done.stdout).splitlines() if line.strip()]
-        told = [line for line in said if line.lstrip().startswith(("E:", "ERROR", "error"))] or said
-        raise LabError(f"{Path(words[0]).name} {' '.join(words[1:3])} …: exit {done.returncode}: {' | '.join(told[-3:])[:600]}")
-    return done.stdout
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise LabError(f"{argv[0]}: {error}") from error
+    if result.returncode:
+        lines = [line for line in (result.stderr or result.stdout).splitlines() if line.strip()]
+        errors = [line for line in lines if line.lstrip().startswith(("E:", "ERROR", "error"))] or lines
+        raise LabError(f"{Path(argv[0]).name} {' '.join(argv[1:3])} …: exit {result.returncode}: {' | '.join(errors[-3:])[:600]}")
+    return result.stdout
 
 
 @contextlib.contextmanager
 def _locked(path: Path) -> Iterator[None]:
-    """One builder at a time on this machine; the others wait and then find it done."""
+    """Hold an exclusive lock, so that concurrent builders on this machine wait and then find the entry built."""
     with path.open("w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

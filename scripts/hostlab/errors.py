@@ -1,8 +1,8 @@
-"""What the lab says when it cannot go on."""
+"""The exception that the lab raises when it cannot continue."""
 
 
 class LabError(Exception):
-    """One line that says what is wrong, and a hint that says what to do."""
+    """A lab failure, with a one-line message and an optional hint on how to fix it."""
 
     def __init__(self, message: str, hint: str = "") -> None:
         super().__init__(message)

@@ -1,8 +1,8 @@
-"""The images that guests boot, one a release of Debian: its tools, and our runtime dependencies, on a User-Mode Linux kernel.
+"""Guest images, one per Debian release: its tools, Pathmesh's runtime dependencies, and a User-Mode Linux kernel.
 
-Everything comes from where the machine's own packages come from; the kernel is a program of the machine's own release. The code that is
-tested is not in the image: a guest gets it from the host when it boots, so an image is built anew only if the list of packages, our
-dependencies or the release changed.
+Everything is downloaded from the machine's own package sources. The kernel is a program from the machine's own release. The code
+under test is not in the image, because a guest gets it from the host at boot. An image is therefore rebuilt only when the package
+list, the dependencies or the release change.
 """
 
 import os
@@ -20,15 +20,15 @@ from scripts.hostlab.errors import LabError
 from scripts.hostlab.packages import Archive, network_options, release, sources, sources_of
 
 RELEASES = ("bookworm", "trixie")
-"""The releases of Debian whose tools are tested: 12 and 13, on which Proxmox VE 8 and 9 stand."""
+"""The Debian releases whose tools are tested: 12 and 13, the bases of Proxmox VE 8 and 9."""
 PACKAGES = (
     "busybox", "dmsetup", "e2fsprogs", "initramfs-tools", "iproute2", "iputils-ping", "kmod", "lvm2", "multipath-tools",
     "multipath-tools-boot", "open-iscsi", "procps", "psmisc", "python3", "strace", "tgt", "udev", "util-linux",
 )  # fmt: skip
 SIZE_MIB = 1024
-"""Of the guests' disk; the file is sparse."""
+"""The size of a guest's disk. The file is sparse."""
 RECIPE = 1
-"""Raised by whoever changes this module so that its images come out otherwise."""
+"""Increase this number when a change to this module changes the images."""
 BOOT = """\
 #!/bin/sh
 # The first process: fetch what the host offers, and go on with it.
@@ -39,14 +39,14 @@ mount -t hostfs -o "${share:?}" none /lab
 exec sh /lab/guest/init
 """
 PYTHON_SITE = "opt/pathmesh"
-"""Where our dependencies are in the guests."""
+"""The directory of Pathmesh's dependencies in the guests."""
 
 Say = Callable[[str], None]
 
 
 @dataclass(frozen=True)
 class Image:
-    """The files that a guest needs; the last one only if its root is on a LUN."""
+    """The files needed to boot a guest. The initramfs is needed only if the root file system is on a LUN."""
 
     directory: Path
 
@@ -64,19 +64,22 @@ class Image:
 
 
 def dependencies() -> list[str]:
-    """What our code needs at run time."""
+    """Return Pathmesh's runtime dependencies from pyproject.toml."""
     project = tomllib.loads((TREE / "pyproject.toml").read_text())["project"]
-    return [str(each) for each in project["dependencies"]]
+    return [str(requirement) for requirement in project["dependencies"]]
 
 
 def usual() -> str:
-    """The release of guests for which none is named: the machine's own, if it is one of those that are tested."""
-    own = release()
-    return own if own in RELEASES else RELEASES[-1]
+    """Return the default guest release: the machine's own if it is a tested one, otherwise the newest."""
+    host_release = release()
+    return host_release if host_release in RELEASES else RELEASES[-1]
 
 
 def image(of: str = "") -> Image:
-    """Where the image of a release is, built or not; of the usual one if none is named. LabError if the machine has no package sources."""
+    """Return the image of the release `of` (or the default one), which may not be built yet.
+
+    Raises LabError if the machine has no package sources.
+    """
     of = of or usual()
     texts = [path.read_text() for path in (*initramfs.SCRIPTS.values(), *sources())]
     parts = (RECIPE, PACKAGES, SIZE_MIB, BOOT, dependencies(), release(), texts)
@@ -84,36 +87,36 @@ def image(of: str = "") -> Image:
 
 
 def why_not(of: str = "") -> str:
-    """Why no guest of this release, or the usual one, can be started here; empty if nothing is missing."""
+    """Return the reason why no guest of the release `of` (or the default one) can start, or an empty string."""
     if os.geteuid() != 0:
         return "the lab's networks need root"
     try:
         need(["ip"], "the lab's networks")
-        found = image(of)
-    except LabError as fault:
-        return fault.message
-    return "" if found.directory.is_dir() and processor.is_built() else f"the lab is not built{of and f' for {of}'}: ./scripts/lab build"
+        target = image(of)
+    except LabError as error:
+        return error.message
+    return "" if target.directory.is_dir() and processor.is_built() else f"the lab is not built{of and f' for {of}'}: ./scripts/lab build"
 
 
 def build(releases: Sequence[str] = RELEASES, say: Say = lambda _line: None) -> None:
-    """Build the images that are not there, side by side. Needs root; touches nothing outside the cache directory. Raises LabError."""
+    """Build the missing images in parallel. Needs root and writes only to the cache directory. Raises LabError."""
     processor.build()
     with ThreadPoolExecutor(len(releases)) as pool:
-        for done in [pool.submit(_build, of, say) for of in releases]:
-            done.result()
+        for future in [pool.submit(_build, of, say) for of in releases]:
+            future.result()
 
 
 def _build(of: str, say: Say) -> None:
-    found = image(of)
-    if found.directory.is_dir():
-        say(f"{of}: {found.directory} is up to date")
+    target = image(of)
+    if target.directory.is_dir():
+        say(f"{of}: {target.directory} is up to date")
         return
     if os.geteuid() != 0:
         raise LabError("building the lab needs root", "it makes a root file system; the result is used as root, too")
     need(["apt-get", "apt-config", "dpkg-deb", "perl", "mke2fs", "chroot", "unshare", "mount"], "building the lab")
     began = time.monotonic()
-    cache.build(found.directory, lambda directory: _make(of, directory, say))
-    say(f"{of}: built {found.directory} in {time.monotonic() - began:.0f} s")
+    cache.build(target.directory, lambda directory: _make(of, directory, say))
+    say(f"{of}: built {target.directory} in {time.monotonic() - began:.0f} s")
 
 
 def _make(of: str, directory: Path, say: Say) -> None:
@@ -148,10 +151,10 @@ def bootstrap(of: str, tools: Path, root: Path, packages: Sequence[str]) -> None
 
 
 def install_dependencies(root: Path) -> None:
-    """Install our dependencies by the guest's own Python, with this environment's pip and this machine's pip configuration.
+    """Install the dependencies with the guest's Python, using this environment's pip and this machine's pip configuration.
 
-    The guest's interpreter is started by the guest's loader on this machine's file system: so pip picks what fits the guest, and still
-    finds the indexes and certificates that it finds here.
+    The guest's loader starts the guest's interpreter on this machine's file system. As a result, pip selects wheels that fit the
+    guest and still finds this machine's indexes and certificates.
     """
     import pip
 
@@ -169,9 +172,9 @@ def install_dependencies(root: Path) -> None:
 
 
 def _inside(root: Path, link: Path) -> Path:
-    """Where a link of the root file system points to, in it."""
-    aim = link.readlink()
-    return root / aim.relative_to("/") if aim.is_absolute() else link.parent / aim
+    """Return the target of a symlink, treating `root` as the root directory."""
+    target = link.readlink()
+    return root / target.relative_to("/") if target.is_absolute() else link.parent / target
 
 
 def finish(root: Path, first_process: str) -> None:

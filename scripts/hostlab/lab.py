@@ -1,4 +1,4 @@
-"""A lab: guests that see one set of networks, kept in a directory so that another process can find and end them."""
+"""A lab: guests on shared networks. Its state is saved in a directory, so that another process can find and stop it."""
 
 import compileall
 import json
@@ -22,12 +22,12 @@ _STATE = "lab.json"
 
 
 def common_directory() -> Path:
-    """Where the lab of `./scripts/lab up` lives."""
+    """Return the directory of the lab that `./scripts/lab up` starts."""
     return cache_dir() / "up"
 
 
 class Lab:
-    """Guests 1 to N with the tools of a release of Debian (the usual one, if none is named), with their disks under `directory`."""
+    """Guests 1 to N with the tools of one Debian release (or the default one). Their disks are stored under `directory`."""
 
     def __init__(self, directory: Path, namespace: str, release: str = "") -> None:
         self.directory = directory
@@ -36,7 +36,7 @@ class Lab:
         self.guests: list[Guest] = []
 
     def up(self, names: "list[str]", *, multipathd: bool = True) -> None:
-        """Boot one guest for each name, side by side, and wait until all obey. LabError if one does not; then none is left."""
+        """Boot one guest per name in parallel and wait until all respond. If one does not, stop them all and raise LabError."""
         reason = self._why_not()
         if reason:
             raise LabError(reason)
@@ -58,7 +58,7 @@ class Lab:
             raise
 
     def down(self) -> None:
-        """End every guest and remove networks and disks."""
+        """Kill all guests and remove their networks and disks."""
         for guest in self.guests:
             guest.kill()
         self.network.close()
@@ -67,11 +67,11 @@ class Lab:
 
     @property
     def share(self) -> Path:
-        """What the guests see as /lab."""
+        """The directory that the guests mount as /lab."""
         return self.directory / "share"
 
     def guest(self, number: int) -> Guest:
-        """The guest of this number. LabError if there is none."""
+        """Return the guest with this number. Raises LabError if there is none."""
         for guest in self.guests:
             if guest.number == number:
                 return guest
@@ -85,7 +85,7 @@ class Lab:
         guest.boot(image(self._release), multipathd=multipathd)
 
     def _share(self) -> None:
-        """A copy of the code as it is now, so that an edit while guests run does not give them half of it."""
+        """Copy the code into the share, so that running guests never see a partly edited source tree."""
         shutil.rmtree(self.share, ignore_errors=True)
         shutil.copytree(TREE / "scripts" / "hostlab" / "guest", self.share / "guest", ignore=shutil.ignore_patterns("__pycache__"))
         for package in _CODE:
@@ -100,22 +100,22 @@ class Lab:
 
 
 def found(directory: Path) -> Lab | None:
-    """The lab that another process has brought up there; None if there is none."""
+    """Return the lab that another process started in `directory`, or None."""
     try:
         state = json.loads((directory / _STATE).read_text())
     except FileNotFoundError:
         return None
     lab = Lab(directory, state["namespace"])
-    for each in state["guests"]:
+    for saved in state["guests"]:
         lab.guests.append(
-            Guest(each["number"], each["name"], lab.network, directory / each["name"], lab.share, each["pid"], each["started"])
+            Guest(saved["number"], saved["name"], lab.network, directory / saved["name"], lab.share, saved["pid"], saved["started"])
         )
     return lab
 
 
 @contextmanager
 def running(directory: Path, names: "list[str]", release: str = "", *, multipathd: bool = True, kind: type[Lab] = Lab) -> Iterator[Lab]:
-    """A lab of this process alone; it goes at the end whatever happens."""
+    """Start a lab that is private to this process, and always remove it when the context exits."""
     lab = kind(directory, f"pathmesh-lab-{os.getpid()}-{time.monotonic_ns() % 10**6}", release)
     lab.up(names, multipathd=multipathd)
     try:

@@ -1,4 +1,4 @@
-"""One guest: a User-Mode Linux process that is booted, asked to run things, and ended."""
+"""A lab guest: booting a User-Mode Linux process, running commands in it, and stopping it."""
 
 import base64
 import contextlib
@@ -23,19 +23,19 @@ from scripts.hostlab.image import Image
 from scripts.hostlab.network import Net, Network
 
 PORT = 7777
-"""Where `guest/obey.py` listens."""
+"""The port on which `guest/guest_agent.py` listens."""
 BOOT_SECONDS = 300.0
 MEMORY_MIB = 224
 _LENGTH = struct.Struct(">I")
 
 
 class CommandFailed(AssertionError):
-    """A command in a guest failed though it must not."""
+    """A command in a guest failed unexpectedly."""
 
 
 @dataclass(frozen=True)
 class Done:
-    """How a command ended: exit status (negative: the signal), what it said, and whether its time was up."""
+    """The result of a command: its exit status (negative for a signal), its output, and whether it timed out (`late`)."""
 
     code: int
     out: str
@@ -45,7 +45,7 @@ class Done:
 
 @dataclass
 class Guest:
-    """A guest by number and name. `share` is what it sees of this host as /lab; `directory` holds its disk and its console."""
+    """A lab guest. `share` is the host directory that it mounts as /lab, and `directory` contains its disk and console log."""
 
     number: int
     name: str
@@ -54,16 +54,16 @@ class Guest:
     share: Path
     pid: int = 0
     started: int = 0
-    """When its process began, in the kernel's ticks: a pid alone may be somebody else's by now."""
+    """The process start time in kernel ticks, which guards against PID reuse."""
     process: "subprocess.Popen[bytes] | None" = None
-    """If this process has started it."""
+    """Set only if this process started the guest."""
 
     def boot(
         self, image: Image, *, multipathd: bool = True, memory_mib: int = MEMORY_MIB, root: str = "/dev/ubda", early: Path | None = None
     ) -> None:
-        """Start it; `wait` tells when it is up. A disk that is there from before is booted again.
+        """Start the guest, reusing its disk if one exists. Call `wait` to wait until it is up.
 
-        With `early`, an initramfs, the disk is a LUN with two paths, and `root` is what is mounted.
+        If `early` names an initramfs, the disk appears as a LUN with two paths, and `root` is the device to mount.
         """
         self.directory.mkdir(parents=True, exist_ok=True)
         taps = self.network.plug(self.number)
@@ -75,7 +75,7 @@ class Guest:
             *([f"initrd={early}"] if early else []),
         ]  # fmt: skip
         (self.directory / "uml").mkdir(exist_ok=True)
-        # Its memory is a file; it has to lie where programs may be run from.
+        # The guest's memory is a file, which must be on a file system that allows execution.
         self.launch(command, {**processor.environment(), "TMPDIR": str(memory_directory(self.directory, memory_mib))})
 
     def lab_arguments(self, *, multipathd: bool) -> list[str]:
@@ -92,9 +92,9 @@ class Guest:
         self.pid, self.started = self.process.pid, _start_of(self.process.pid)
 
     def boot_from_lun(self, image: Image, root: str) -> None:
-        """Boot it anew, its disk as a LUN with two paths, and `root` as what the kernel is told to mount.
+        """Reboot the guest with its disk as a two-path LUN and `root` as the kernel's root device.
 
-        The initramfs is as if `update-initramfs -u` had been run before: it has the host's files that Debian's hook copies, as they are.
+        The initramfs contains the current versions of the files that Debian's hook copies, as after `update-initramfs -u`.
         """
         files = {}
         for name in initramfs.COPIED:
@@ -105,28 +105,28 @@ class Guest:
         self.boot(image, root=root, early=self.directory / "initramfs")
 
     def wait(self, seconds: float = BOOT_SECONDS) -> None:
-        """Until it obeys. LabError, with the last lines of its console, if it does not."""
-        end = time.monotonic() + seconds
+        """Wait until the guest runs commands. Raises LabError with the last console lines if it does not."""
+        deadline = time.monotonic() + seconds
         while True:
             try:
                 self.run("true", seconds=10)
                 return
             except OSError:
-                if not self.alive() or time.monotonic() > end:
+                if not self.alive() or time.monotonic() > deadline:
                     state = "does not answer" if self.alive() else "has ended"
-                    said = self._last_words()
-                    hint = "guests need ptrace(2): in a container, the capability SYS_PTRACE" if "ptrace" in said else ""
-                    raise LabError(f"guest {self.name} {state}: {said}", hint) from None
+                    console_tail = self._last_words()
+                    hint = "guests need ptrace(2): in a container, the capability SYS_PTRACE" if "ptrace" in console_tail else ""
+                    raise LabError(f"guest {self.name} {state}: {console_tail}", hint) from None
                 time.sleep(0.2)
 
     def alive(self) -> bool:
-        """Whether its process runs."""
+        """Return whether the guest's process is running."""
         if self.process is not None:
-            self.process.poll()  # so that nothing is left of it once it has ended
+            self.process.poll()  # Reap the process if it has exited.
         return self.pid > 0 and _start_of(self.pid) == self.started != 0
 
     def console(self) -> str:
-        """What its kernel and its first process have said."""
+        """Return the output of the guest's kernel and init process."""
         return (self.directory / "console.log").read_text(errors="replace")
 
     def _last_words(self) -> str:
@@ -134,28 +134,28 @@ class Guest:
         return " | ".join([line for line in lines if line.strip()][-8:])[-800:]
 
     def shutdown(self, seconds: float = 20.0) -> None:
-        """Write everything to its disk and power it off."""
+        """Flush the guest's disk and power it off."""
         with contextlib.suppress(OSError, CommandFailed):
             self.run("sync; busybox poweroff -f", check=False, seconds=5)
-        end = time.monotonic() + seconds
-        while self.alive() and time.monotonic() < end:
+        deadline = time.monotonic() + seconds
+        while self.alive() and time.monotonic() < deadline:
             time.sleep(0.05)
         self.kill()
 
     def kill(self) -> None:
-        """End it at once, as a power cut would."""
+        """Stop the guest immediately, like a power failure."""
         if self.alive():
-            end = time.monotonic() + 10
-            with contextlib.suppress(ProcessLookupError):  # the group: the kernel's process, and those of the guest's programs
+            deadline = time.monotonic() + 10
+            with contextlib.suppress(ProcessLookupError):  # The group contains the kernel's process and those of the guest's programs.
                 os.killpg(self.pid, signal.SIGKILL)
-                while time.monotonic() < end:
+                while time.monotonic() < deadline:
                     self.alive()
                     os.killpg(self.pid, 0)
                     time.sleep(0.02)
         self.network.unplug(self.number)
         shutil.rmtree(self.directory / "uml", ignore_errors=True)
 
-    # -- what is done in it -------------------------------------------------------------------------------------------
+    # -- operations in the guest --------------------------------------------------------------------------------------
 
     def run(
         self,
@@ -166,52 +166,55 @@ class Guest:
         stdin: bytes = b"",
         env: Mapping[str, str] | None = None,
     ) -> Done:
-        """Run words or a line of shell. CommandFailed if it fails (but for `check=False`) or takes longer, OSError if the guest is gone."""
-        words = ["/bin/sh", "-c", command] if isinstance(command, str) else list(command)
-        asked = {"do": "run", "command": words, "seconds": seconds, "stdin": _encoded(stdin), "env": dict(env or {})}
-        answer = self._ask(asked, seconds + 15)
-        done = Done(answer["code"], _decoded(answer["out"]), _decoded(answer["err"]), answer["late"])
-        if done.late or (check and done.code):
-            how = f"not done after {seconds:g} s" if done.late else f"exit {done.code}"
+        """Run an argument list or a shell command line in the guest.
+
+        Raises CommandFailed on a timeout or, with `check`, on a non-zero exit status. Raises OSError if the guest is unreachable.
+        """
+        argv = ["/bin/sh", "-c", command] if isinstance(command, str) else list(command)
+        request = {"do": "run", "command": argv, "seconds": seconds, "stdin": _encoded(stdin), "env": dict(env or {})}
+        answer = self._ask(request, seconds + 15)
+        result = Done(answer["code"], _decoded(answer["out"]), _decoded(answer["err"]), answer["late"])
+        if result.late or (check and result.code):
+            outcome = f"not done after {seconds:g} s" if result.late else f"exit {result.code}"
             line = command if isinstance(command, str) else shlex.join(command)
-            said = (done.err or done.out).strip()[-800:]
-            raise CommandFailed(": ".join(filter(None, (self.name, line[:200], how, said))))
-        return done
+            output = (result.err or result.out).strip()[-800:]
+            raise CommandFailed(": ".join(filter(None, (self.name, line[:200], outcome, output))))
+        return result
 
     def start(self, command: Sequence[str], log: str, env: Mapping[str, str] | None = None) -> int:
-        """Start a program that stays; its pid in the guest. Its words go to the guest's file `log`."""
+        """Start a background program and return its PID in the guest. Its output goes to the guest's file `log`."""
         return int(self._ask({"do": "start", "command": list(command), "log": log, "env": dict(env or {})}, 20)["pid"])
 
     def read(self, path: str) -> str:
-        """A file of the guest. FileNotFoundError if it is not there."""
-        done = self.run(["cat", "--", path], check=False)
-        if done.code:
-            raise FileNotFoundError(f"{self.name}:{path}: {done.err.strip()}")
-        return done.out
+        """Return the text of a file in the guest. Raises FileNotFoundError if it does not exist."""
+        result = self.run(["cat", "--", path], check=False)
+        if result.code:
+            raise FileNotFoundError(f"{self.name}:{path}: {result.err.strip()}")
+        return result.out
 
     def write(self, path: str, text: str) -> None:
-        """Write a file of the guest, with its directories."""
+        """Write a file in the guest, creating its parent directories."""
         self.run(["sh", "-c", 'mkdir -p "$(dirname "$1")" && cat > "$1"', "sh", path], stdin=text.encode())
 
     def exists(self, path: str) -> bool:
-        """Whether there is something of this name."""
+        """Return whether the path exists in the guest."""
         return self.run(["test", "-e", path], check=False).code == 0
 
     def clock_offset(self, rounds: int = 20) -> tuple[int, int]:
-        """What is to be added to the guest's CLOCK_MONOTONIC to get this host's, and how far that may be off: nanoseconds both."""
-        found = []
+        """Return the offset to add to the guest's CLOCK_MONOTONIC to get this host's, and its maximum error, in nanoseconds."""
+        samples = []
         with self.network.connect(Net.MANAGEMENT.address(self.number), PORT) as connection:
             connection.settimeout(20)
             for _ in range(rounds):
-                asked = time.monotonic_ns()
-                there = _exchange(connection, {"do": "clock"})["ns"]
-                half = (time.monotonic_ns() - asked) // 2
-                found.append((half, asked + half - there))
-        half, offset = min(found)
-        return offset, half
+                sent_at = time.monotonic_ns()
+                guest_time = _exchange(connection, {"do": "clock"})["ns"]
+                half_rtt = (time.monotonic_ns() - sent_at) // 2
+                samples.append((half_rtt, sent_at + half_rtt - guest_time))
+        half_rtt, offset = min(samples)
+        return offset, half_rtt
 
     def pipe(self, path: str, seconds: float = 30.0) -> socket.socket:
-        """A connection to a unix socket of the guest. OSError if it refuses."""
+        """Return a connection to a unix socket in the guest. Raises OSError if it is refused."""
         connection = self.network.connect(Net.MANAGEMENT.address(self.number), PORT)
         try:
             connection.settimeout(seconds)
@@ -233,7 +236,7 @@ class Guest:
 
 
 class GuestHttp(http.client.HTTPConnection):
-    """HTTP to a unix socket of a guest."""
+    """An HTTP connection to a unix socket in a guest."""
 
     def __init__(self, guest: Guest, path: str, seconds: float = 20.0) -> None:
         super().__init__("localhost", timeout=seconds)
@@ -245,13 +248,13 @@ class GuestHttp(http.client.HTTPConnection):
 
 
 def memory_directory(fallback: Path, mebibytes: int) -> Path:
-    """Where a guest's memory can lie: shared memory if it has room and programs may run from it, else `fallback`."""
+    """Return the directory for a guest's memory file: /dev/shm if it has room and allows execution, otherwise `fallback`."""
     shared = Path("/dev/shm")
     try:
-        found = os.statvfs(shared)
+        stats = os.statvfs(shared)
     except OSError:
         return fallback
-    usable = not found.f_flag & os.ST_NOEXEC and found.f_bavail * found.f_frsize > 4 * mebibytes << 20
+    usable = not stats.f_flag & os.ST_NOEXEC and stats.f_bavail * stats.f_frsize > 4 * mebibytes << 20
     return shared if usable else fallback
 
 
@@ -273,7 +276,7 @@ def _exactly(connection: socket.socket, size: int) -> bytes:
 
 
 def _start_of(pid: int) -> int:
-    """When a process began; 0 if there is none, or only what is left of one."""
+    """Return the start time of a process, or 0 if it does not exist or is a zombie."""
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:

@@ -1,8 +1,8 @@
-"""The lab's networks: bridges in a network namespace of their own, one for management and two storage networks. Needs root.
+"""The lab's networks: a management bridge and two storage bridges in a private network namespace. Needs root.
 
-management  10.91.0.N   the lab's orders, and the agents' own traffic
+management  10.91.0.N   the lab's commands and the traffic between agents
 san-a       10.91.1.N   one path to iSCSI targets
-san-b       10.91.2.N   the other
+san-b       10.91.2.N   the other path
 """
 
 import ctypes
@@ -22,26 +22,26 @@ _CONNECT_SECONDS = 10.0
 
 
 class Net(IntEnum):
-    """The networks, by the number of the guest's interface (`vec0`, …)."""
+    """The networks, numbered like the guest's interfaces (`vec0`, …)."""
 
     MANAGEMENT = 0
     SAN_A = 1
     SAN_B = 2
 
     def address(self, guest: int) -> str:
-        """A guest's address."""
+        """Return a guest's address on this network."""
         return f"10.91.{int(self)}.{guest}"
 
 
 class Network:
-    """One namespace with its bridges; `close` removes it with everything in it."""
+    """A network namespace with its bridges. `close` removes it and everything in it."""
 
     def __init__(self, name: str) -> None:
         self.name = name
         self._path = Path("/run/netns") / name
 
     def open(self) -> None:
-        """Make it. LabError if there is one of this name already."""
+        """Create the namespace and its bridges. Raises LabError if the namespace already exists."""
         if self._path.exists():
             raise LabError(f"there is a network namespace {self.name} already", "./scripts/lab down")
         run("ip", "netns", "add", self.name)
@@ -52,39 +52,39 @@ class Network:
             self._ip("link", "set", _bridge(net), "up")
 
     def close(self) -> None:
-        """Remove it; fine if it is gone."""
+        """Delete the namespace if it exists."""
         if self._path.exists():
             run("ip", "netns", "del", self.name)
 
     @property
     def inside(self) -> tuple[str, ...]:
-        """The words that run another command in it."""
+        """The command prefix that runs a program in the namespace."""
         return ("ip", "netns", "exec", self.name)
 
     def plug(self, guest: int) -> list[str]:
-        """Make a guest's interfaces; their names, in the order of `Net`."""
+        """Create a guest's tap interfaces and return their names in the order of `Net`."""
         for net in Net:
             self._ip("tuntap", "add", _tap(guest, net), "mode", "tap")
             self._ip("link", "set", _tap(guest, net), "master", _bridge(net), "up")
         return [_tap(guest, net) for net in Net]
 
     def unplug(self, guest: int) -> None:
-        """Take a guest's interfaces away."""
+        """Delete a guest's tap interfaces."""
         for net in Net:
             subprocess.run(["ip", "-n", self.name, "link", "del", _tap(guest, net)], capture_output=True, check=False)
 
     def cut(self, guest: int, net: Net) -> None:
-        """Nothing passes between the guest and this network any more; its interface stays up, as with a fault behind the first switch."""
+        """Disconnect a guest from a network. Its interface stays up, as with a failure beyond the first switch."""
         self._ip("link", "set", _tap(guest, net), "nomaster")
 
     def mend(self, guest: int, net: Net) -> None:
-        """It passes again."""
+        """Reconnect a guest to a network after `cut`."""
         self._ip("link", "set", _tap(guest, net), "master", _bridge(net))
 
     def connect(self, address: str, port: int, seconds: float = _CONNECT_SECONDS) -> socket.socket:
-        """A TCP connection that is made inside. Raises OSError."""
+        """Open a TCP connection from inside the namespace. Raises OSError."""
         answers: queue.SimpleQueue[socket.socket | OSError] = queue.SimpleQueue()
-        # A thread can be in another namespace than its process, and a socket stays where it was made.
+        # A thread can enter a namespace without its process, and a socket stays in the namespace where it was created.
         thread = threading.Thread(target=self._connect, args=(address, port, seconds, answers), daemon=True)
         thread.start()
         thread.join()
@@ -100,8 +100,8 @@ class Network:
                     code = ctypes.get_errno()
                     raise OSError(code, f"{self._path}: {os.strerror(code)}")
             answers.put(socket.create_connection((address, port), timeout=seconds))
-        except OSError as fault:
-            answers.put(fault)
+        except OSError as error:
+            answers.put(error)
 
     def _ip(self, *words: str) -> None:
         run("ip", "-n", self.name, *words)

@@ -1,4 +1,4 @@
-"""Our agent in a guest: settings, start and end, commands, its API, and the host's files that it works on."""
+"""A Pathmesh agent in a lab guest: its settings, process, commands and API, and the host files that it manages."""
 
 import json
 import time
@@ -22,11 +22,11 @@ CONF_DIR = "/etc/multipath/conf.d"
 DROP_INS = ("90-pathmesh.conf", "95-pathmesh-overrides.conf", "00-pathmesh-names.conf")
 WWIDS = "/etc/multipath/wwids"
 QUICK = ("polling-interval=1", "max-polling-interval=2", "learn-window=0")
-"""So multipathd looks at its paths every second or two, and what is seen is expected at once."""
+"""Options that make multipathd check paths every second or two, and add new paths to the baseline immediately."""
 
 
 class Node:
-    """A guest as a node of a cluster."""
+    """A guest that acts as a cluster node."""
 
     def __init__(self, guest: Guest) -> None:
         self.guest = guest
@@ -36,7 +36,7 @@ class Node:
         self._http: GuestHttp | None = None
 
     def configure(self, **multipath: Any) -> None:
-        """Write the settings: the defaults of a real node, but quicker polls, and what is given for `[multipath]`."""
+        """Write the settings: a real node's defaults with faster polling, plus the given `[multipath]` values."""
         address = Net.MANAGEMENT.address(self.guest.number)
         tables: dict[str, dict[str, Any]] = {
             "node": {"name": self.name},
@@ -48,18 +48,18 @@ class Node:
         self.guest.write(SETTINGS, "\n".join(lines) + "\n")
 
     def start_agent(self, env: Mapping[str, str] | None = None, *, wait: bool = True) -> None:
-        """Start the agent; with `wait` until it has the cluster's state."""
+        """Start the agent and, with `wait`, wait until it has the cluster's state."""
         self.hang_up()
         self.pid = self.guest.start(["pathmesh", "agent"], LOG, env)
         if wait:
             self.wait_ready()
 
     def wait_ready(self, seconds: float = 60.0) -> None:
-        """Until the agent says that it is ready."""
+        """Wait until the agent reports that it is ready."""
         wait_for(f"{self.name}'s agent is ready", lambda: self.ask("GET", "/readyz").status == 200, seconds, 0.2)
 
     def stop_agent(self, signal: str = "TERM", seconds: float = 30.0) -> None:
-        """End the agent and wait until it is gone."""
+        """Signal the agent and wait until it has exited."""
         self.hang_up()
         if self.pid:
             self.guest.run(["kill", f"-{signal}", str(self.pid)], check=False)
@@ -67,90 +67,90 @@ class Node:
         self.pid = 0
 
     def log(self) -> str:
-        """What the agent has said."""
+        """Return the agent's log."""
         return self.guest.read(LOG)
 
     def run(self, *words: str, check: bool = True, stdin: str = "", seconds: float = 60.0) -> Done:
-        """A pathmesh command in the guest. CommandFailed if it fails, but for `check=False`."""
+        """Run a pathmesh command in the guest. With `check`, raises CommandFailed if it fails."""
         return self.guest.run(["pathmesh", *words], check=check, stdin=stdin.encode(), seconds=seconds)
 
     def ask(self, method: str, path: str, body: Any = None, **headers: str) -> Answer:
-        """A request to the agent's API. OSError if it cannot be reached."""
-        sent = {name.replace("_", "-"): value for name, value in headers.items()}
+        """Send a request to the agent's API. Raises OSError if the agent is unreachable."""
+        request_headers = {name.replace("_", "-"): value for name, value in headers.items()}
         data = None
         if isinstance(body, str):
-            data, sent["content-type"] = body.encode(), "text/plain"
+            data, request_headers["content-type"] = body.encode(), "text/plain"
         elif body is not None:
-            data, sent["content-type"] = json.dumps(body).encode(), "application/json"
-        kept = self._http is not None
+            data, request_headers["content-type"] = json.dumps(body).encode(), "application/json"
+        reused = self._http is not None
         if self._http is None:
             self._http = GuestHttp(self.guest, SOCKET)
         try:
-            self._http.request(method, path, data, sent)
+            self._http.request(method, path, data, request_headers)
             response = self._http.getresponse()
             return Answer(response.status, {k.lower(): v for k, v in response.getheaders()}, response.read())
-        except Exception as fault:
+        except Exception as error:
             self.hang_up()
-            if kept and method == "GET" and isinstance(fault, RemoteDisconnected):
-                return self.ask(method, path, body, **headers)  # the agent ends connections that nobody uses for a while
-            raise fault if isinstance(fault, OSError) else ConnectionResetError(repr(fault)) from fault
+            if reused and method == "GET" and isinstance(error, RemoteDisconnected):
+                return self.ask(method, path, body, **headers)  # The agent closes idle connections.
+            raise error if isinstance(error, OSError) else ConnectionResetError(repr(error)) from error
 
     def get(self, path: str) -> Any:
-        """The JSON of a GET that must succeed. KeyError if it does not."""
+        """Send a GET request and return its JSON body. Raises KeyError unless the status is 200."""
         answer = self.ask("GET", path)
         if answer.status != 200:
             raise KeyError(f"{path}: {answer.status} {answer.body[:300]!r}")
         return answer.json
 
     def hang_up(self) -> None:
-        """Close the connection to the agent; the next question makes another."""
+        """Close the connection to the agent. The next request opens a new one."""
         if self._http is not None:
             self._http.close()
         self._http = None
 
-    # -- what it says -------------------------------------------------------------------------------------------------
+    # -- agent status -------------------------------------------------------------------------------------------------
 
     def lun(self, wwid: str) -> Any:
-        """A LUN's row of the status document. KeyError if there is none."""
+        """Return a LUN's row from the status document. Raises KeyError if it is missing."""
         for row in self.get("/v1/status")["luns"]:
             if row["wwid"] == wwid:
                 return row
         raise KeyError(f"{self.name}'s status has no {wwid}")
 
     def path_ids(self, wwid: str) -> set[str]:
-        """The identities of a LUN's paths on this node. KeyError if it has no such map."""
-        for found in self.get(f"/v1/nodes/{self.name}/maps")["maps"]:
-            if found["wwid"] == wwid:
-                return {path["id"] for group in found["path_groups"] for path in group["paths"]}
+        """Return the identities of a LUN's paths on this node. Raises KeyError if the node has no map for it."""
+        for lun_map in self.get(f"/v1/nodes/{self.name}/maps")["maps"]:
+            if lun_map["wwid"] == wwid:
+                return {path["id"] for group in lun_map["path_groups"] for path in group["paths"]}
         raise KeyError(f"{self.name} has no map of {wwid}")
 
     def apply(self, of: str = "") -> Any:
-        """The apply cell of a node (this one, if none is named)."""
+        """Return the apply cell of the node `of`, by default this node."""
         return next(n for n in self.get("/v1/status")["nodes"] if n["node"] == (of or self.name))["apply"]
 
     def codes(self, of: str = "") -> set[str]:
-        """The error codes of a node's last apply."""
+        """Return the error codes of a node's last apply."""
         return {error["code"] for error in self.apply(of)["errors"]}
 
-    # -- what is on the host ------------------------------------------------------------------------------------------
+    # -- host state ---------------------------------------------------------------------------------------------------
 
     def drop_ins(self) -> list[str]:
-        """Which of our files are there."""
+        """Return the names of the managed drop-in files that exist."""
         return [name for name in self.guest.run(f"ls -A {CONF_DIR} 2>/dev/null", check=False).out.split() if name in DROP_INS]
 
     def allowed(self) -> set[str]:
-        """The WWIDs of the allow-list's active lines."""
+        """Return the WWIDs in the allow-list's active lines."""
         text = self.guest.run(f"cat {WWIDS} 2>/dev/null", check=False).out
         return {line[1:].partition("/")[0] for line in text.splitlines() if line.startswith("/")}
 
     def allow_by_hand(self, wwid: str) -> None:
-        """Allow a LUN as an administrator does, and let multipathd make its map."""
+        """Add a LUN to the allow-list manually, as an admin would, and wait for multipathd to create its map."""
         self.guest.run(f"multipath -a {wwid} >/dev/null")
         self.reconfigure()
         wait_for(f"{self.name} has a map of {wwid}", lambda: wwid in self.maps(), 30, 0.2)
 
     def reconfigure(self) -> None:
-        """Let multipathd read its files, and wait until it has: it answers before it does."""
+        """Reconfigure multipathd and wait until it has finished, because it replies before it reads its files."""
         self.guest.run("multipathd reconfigure >/dev/null")
 
         def idle() -> bool:
@@ -160,34 +160,34 @@ class Node:
         wait_for(f"{self.name}'s multipathd has read its files", idle, 60, 0.1)
 
     def maps(self) -> dict[str, str]:
-        """multipathd's maps: WWID to name."""
-        found = json.loads(self.guest.run("multipathd show maps json").out)
-        return {each["uuid"]: each["name"] for each in found["maps"]}
+        """Return the names of multipathd's maps, keyed by WWID."""
+        reply = json.loads(self.guest.run("multipathd show maps json").out)
+        return {lun_map["uuid"]: lun_map["name"] for lun_map in reply["maps"]}
 
     def disk(self, wwid: str, alias: str = "") -> str:
-        """The device of a map, by its alias or by the name that stays, once udev has made it and looks at it no more."""
+        """Return a map's device path, by alias or by its persistent name, after udev has created it and settled."""
         device = f"/dev/mapper/{alias}" if alias else f"/dev/disk/by-id/dm-uuid-mpath-{wwid}"
-        there = ["sh", "-c", f"test -b {device} && udevadm settle"]
-        wait_for(f"{self.name} has {device}", lambda: self.guest.run(there, check=False).code == 0, 60, 0.2)
+        probe = ["sh", "-c", f"test -b {device} && udevadm settle"]
+        wait_for(f"{self.name} has {device}", lambda: self.guest.run(probe, check=False).code == 0, 60, 0.2)
         return device
 
 
 def each(nodes: "list[Node]", work: Callable[[Node], object]) -> None:
-    """The same with every node, side by side; the first fault is raised when all are done."""
+    """Run `work` for all nodes in parallel. The first error is raised after all calls have finished."""
     with ThreadPoolExecutor(len(nodes)) as pool:
         for future in [pool.submit(work, node) for node in nodes]:
             future.result()
 
 
 def make_cluster(nodes: "list[Node]", **multipath: Any) -> None:
-    """The first node makes a cluster, the others join it; all agents run and see each other."""
+    """Create a cluster on the first node, join the others, and wait until all agents see each other."""
     first = nodes[0]
     each(nodes, lambda node: node.configure(**multipath))
     first.run("init", "--cluster", "lab")
     first.start_agent()
     if len(nodes) > 1:
-        made = first.run("token", "create", "--uses", str(len(nodes) - 1), "--role", "admin", "--json")
-        token = json.loads(made.out)["token"]
+        result = first.run("token", "create", "--uses", str(len(nodes) - 1), "--role", "admin", "--json")
+        token = json.loads(result.out)["token"]
 
         def join(node: Node) -> None:
             node.run("join", token)
@@ -199,7 +199,7 @@ def make_cluster(nodes: "list[Node]", **multipath: Any) -> None:
 
 
 def begin(nodes: "list[Node]", *commands: tuple[str, ...], **multipath: Any) -> None:
-    """Make a cluster in which things go quickly, and run these commands on its first node; all nodes are in sync then."""
+    """Create a cluster with the `QUICK` options, run `commands` on its first node, and wait until all nodes are in sync."""
     make_cluster(nodes, **multipath)
     for words in (("defaults", "set", *QUICK), *commands):
         nodes[0].run(*words)
@@ -207,7 +207,7 @@ def begin(nodes: "list[Node]", *commands: tuple[str, ...], **multipath: Any) -> 
 
 
 def wait_online(viewer: Node, count: int, seconds: float = 60.0) -> None:
-    """Until a node sees so many nodes online."""
+    """Wait until `viewer` sees `count` nodes online."""
 
     def online() -> bool:
         return bool(sum(n["state"] == "online" for n in viewer.get("/v1/nodes")["nodes"]) == count)
@@ -216,13 +216,13 @@ def wait_online(viewer: Node, count: int, seconds: float = 60.0) -> None:
 
 
 def wanted(node: Node) -> set[str]:
-    """What a node's apply cell can call the configuration of now: one digest for each way of rendering it."""
+    """Return the digests that an apply cell may report for the current configuration, one for each rendering version."""
     config = node.get("/v1/status")["config"]
     return {apply_digest(config["digest"], config["overrides_digest"], rendering) for rendering in range(1, LEVEL + 1)}
 
 
 def wait_in_sync(nodes: "list[Node]", seconds: float = 90.0) -> None:
-    """Until every node says to every node that it has applied what the first one wants now."""
+    """Wait until every node sees that all nodes have applied the first node's current configuration."""
     digests = wanted(nodes[0])
 
     def settled() -> bool:
@@ -231,14 +231,14 @@ def wait_in_sync(nodes: "list[Node]", seconds: float = 90.0) -> None:
 
     try:
         wait_for("all nodes are in sync", settled, seconds, 0.2)
-    except AssertionError as fault:
+    except AssertionError as error:
         states = {row["node"]: row["apply"] for row in nodes[0].get("/v1/status")["nodes"]}
-        raise AssertionError(f"{fault}: {json.dumps(states)[:1500]}") from None
+        raise AssertionError(f"{error}: {json.dumps(states)[:1500]}") from None
 
 
 def wait_cells(viewers: "list[Node]", wwid: str, state: str, cells: Mapping[str, str] | None = None, seconds: float = 45.0) -> None:
-    """Until every viewer's row of a LUN reads so: its own state, and those of the nodes given."""
-    end = time.monotonic() + seconds
+    """Wait until every viewer shows the LUN with the overall `state` and the per-node states in `cells`."""
+    deadline = time.monotonic() + seconds
     for viewer in viewers:
 
         def reads(viewer: Node = viewer) -> bool:
@@ -246,6 +246,6 @@ def wait_cells(viewers: "list[Node]", wwid: str, state: str, cells: Mapping[str,
             return row["state"] == state and all(row["nodes"][n]["state"] == s for n, s in (cells or {}).items())
 
         try:
-            wait_for(f"{viewer.name}: {wwid} {state} {dict(cells or {})}", reads, max(1.0, end - time.monotonic()), 0.1)
-        except AssertionError as fault:
-            raise AssertionError(f"{fault}; {json.dumps(viewer.lun(wwid))[:1800]}") from None
+            wait_for(f"{viewer.name}: {wwid} {state} {dict(cells or {})}", reads, max(1.0, deadline - time.monotonic()), 0.1)
+        except AssertionError as error:
+            raise AssertionError(f"{error}; {json.dumps(viewer.lun(wwid))[:1800]}") from None

@@ -1,4 +1,4 @@
-"""Debian packages from the machine's own sources, without installing any: its own package lists are left as they are."""
+"""Downloading and unpacking of Debian packages from the machine's sources, without installing them or changing its package lists."""
 
 import os
 import re
@@ -11,48 +11,50 @@ from scripts.hostlab.errors import LabError
 _NAME = re.compile(r"\s*([a-z0-9][a-z0-9+.-]+)")
 RETRIES = 5
 RETRY = f'Acquire::Retries "{RETRIES}";'
-"""How often a download is tried again, unless the machine's own configuration says otherwise."""
+"""The apt option for download retries, used unless the machine's own configuration sets it."""
 _ALWAYS_THERE = frozenset({"libc6", "libgcc-s1"})
 
 
 def sources() -> list[Path]:
-    """The files that say where packages come from: `PATHMESH_LAB_SOURCES` (a path), or the machine's Debian ones."""
-    own = os.environ.get("PATHMESH_LAB_SOURCES")
-    candidates = [Path(own)] if own else [Path("/etc/apt/sources.list.d/debian.sources"), Path("/etc/apt/sources.list")]
-    found = [path for path in candidates if path.is_file() and re.search(r"^\s*(deb|Types:)\s", path.read_text(), re.MULTILINE)]
-    if not found:
+    """Return the apt source files: the path in `PATHMESH_LAB_SOURCES`, or else the machine's Debian sources."""
+    override = os.environ.get("PATHMESH_LAB_SOURCES")
+    candidates = [Path(override)] if override else [Path("/etc/apt/sources.list.d/debian.sources"), Path("/etc/apt/sources.list")]
+    files = [path for path in candidates if path.is_file() and re.search(r"^\s*(deb|Types:)\s", path.read_text(), re.MULTILINE)]
+    if not files:
         listed = " and ".join(map(str, candidates))
         raise LabError(f"no package source in {listed}", "name the file of Debian's package sources in PATHMESH_LAB_SOURCES")
-    return found
+    return files
 
 
 def release() -> str:
-    """The name of this machine's release, as its package sources call it (`bookworm`)."""
+    """Return the codename of this machine's release, for example `bookworm`."""
     text = Path("/etc/os-release").read_text() if Path("/etc/os-release").is_file() else ""
-    found = re.search(r'^VERSION_CODENAME="?([a-z]+)', text, re.MULTILINE)
-    if found is None:
+    match = re.search(r'^VERSION_CODENAME="?([a-z]+)', text, re.MULTILINE)
+    if match is None:
         raise LabError("/etc/os-release names no release", "the lab is built from the packages of a Debian machine")
-    return found[1]
+    return match[1]
 
 
 def sources_of(name: str, directory: Path) -> list[Path]:
-    """The package sources of a release: the machine's own, or for another release copies in `directory` that name that one's suites."""
-    own = release()
-    if name == own:
+    """Return the apt source files for a release. For a release other than the machine's, write adapted copies to `directory`."""
+    host_release = release()
+    if name == host_release:
         return sources()
-    suite = re.compile(rf"(?<=\s){own}(?=[-/\s]|$)")  # also of `bookworm-updates`
-    made = []
+    suite = re.compile(rf"(?<=\s){host_release}(?=[-/\s]|$)")  # Also matches in `bookworm-updates`.
+    copies = []
     for path in sources():
         lines = [line if line.lstrip().startswith("#") else suite.sub(name, line) for line in path.read_text().splitlines()]
-        made.append(directory / path.name)
-        made[-1].write_text("\n".join(lines) + "\n")
-    if not any(re.search(rf"\s{name}\b", path.read_text()) for path in made):
-        raise LabError(f"no package source for {name}: {sources()[0]} does not name {own}", "name one that does in PATHMESH_LAB_SOURCES")
-    return made
+        copies.append(directory / path.name)
+        copies[-1].write_text("\n".join(lines) + "\n")
+    if not any(re.search(rf"\s{name}\b", path.read_text()) for path in copies):
+        raise LabError(
+            f"no package source for {name}: {sources()[0]} does not name {host_release}", "name one that does in PATHMESH_LAB_SOURCES"
+        )
+    return copies
 
 
 class Archive:
-    """The package archive, seen through package lists of our own in `directory`."""
+    """The package archive, accessed through private package lists in `directory`."""
 
     def __init__(self, directory: Path) -> None:
         need(["apt-get", "apt-config", "dpkg-deb"], "fetching packages")
@@ -65,16 +67,16 @@ class Archive:
         self._apt("update", "-qq")
 
     def unpack(self, names: Collection[str], target: Path, *, with_libraries: bool = False) -> None:
-        """Unpack packages into `target`; `with_libraries` also those libraries that they depend on. Nothing of them is run."""
-        wanted, have = list(names), set[str]()
-        while wanted:
-            self._apt("download", "-qq", *wanted)
-            have.update(wanted)
-            wanted = []
+        """Unpack packages into `target` without running their scripts. `with_libraries` adds the libraries that they depend on."""
+        pending, downloaded = list(names), set[str]()
+        while pending:
+            self._apt("download", "-qq", *pending)
+            downloaded.update(pending)
+            pending = []
             for deb in sorted((self._directory / "debs").glob("*.deb")):
                 run("dpkg-deb", "-x", deb, target)
                 if with_libraries:
-                    wanted += [name for name in _libraries(deb) if name not in have and name not in wanted]
+                    pending += [name for name in _libraries(deb) if name not in downloaded and name not in pending]
                 deb.unlink()
 
     def _apt(self, *arguments: str) -> None:
@@ -83,13 +85,13 @@ class Archive:
 
 def _libraries(deb: Path) -> list[str]:
     depends = ",".join(run("dpkg-deb", "-f", deb, field) for field in ("Pre-Depends", "Depends"))
-    names = [found[1] for part in depends.split(",") if (found := _NAME.match(part))]
+    names = [match[1] for part in depends.split(",") if (match := _NAME.match(part))]
     return [name for name in names if name.startswith("lib") and name not in _ALWAYS_THERE]
 
 
 def network_options() -> list[str]:
-    """What this machine tells apt about reaching the archive (proxies, certificates, clocks, retries), as `key "value";` lines."""
+    """Return this machine's apt network options (proxies, certificates, date checks, retries) as `key "value";` lines."""
     lines = run("apt-config", "dump").splitlines()
-    passed = re.compile(r"Acquire::(\S*Proxy\S*|https?::Ca\S*|https?::Verify\S*|Check-Valid-Until|Check-Date|Retries)\s")
-    found = [line for line in lines if passed.match(line) and not line.endswith('"";')]
-    return found if any(line.startswith("Acquire::Retries ") for line in found) else [*found, RETRY]
+    pattern = re.compile(r"Acquire::(\S*Proxy\S*|https?::Ca\S*|https?::Verify\S*|Check-Valid-Until|Check-Date|Retries)\s")
+    options = [line for line in lines if pattern.match(line) and not line.endswith('"";')]
+    return options if any(line.startswith("Acquire::Retries ") for line in options) else [*options, RETRY]

@@ -1,4 +1,4 @@
-"""What the guests' kernel needs on processors with a larger register state than it knows."""
+"""A workaround for processors whose register state is larger than the guest kernel supports. See `whole_state.c`."""
 
 import re
 from pathlib import Path
@@ -8,12 +8,12 @@ from scripts.hostlab.cache import need, run
 
 SOURCE = Path(__file__).with_name("whole_state.c")
 LARGE = frozenset({"amx_tile"})
-"""What the kernel calls the parts of a state that go beyond 2,696 bytes."""
+"""The CPU flags of features that extend the register state beyond 2,696 bytes."""
 
 
 def _large() -> bool:
-    found = re.search(r"^flags\s*:(.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    return found is not None and not LARGE.isdisjoint(found[1].split())
+    match = re.search(r"^flags\s*:(.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return match is not None and not LARGE.isdisjoint(match[1].split())
 
 
 def _directory() -> Path:
@@ -21,7 +21,7 @@ def _directory() -> Path:
 
 
 def build() -> None:
-    """Compile what this machine's processor asks for, if it does and it is not there. Raises LabError."""
+    """Compile the preload library if this processor needs it and it is not cached. Raises LabError."""
     if _large():
         need(["cc"], "a guest on a processor with AMX")
         cache.build(_directory(), _compile)
@@ -32,10 +32,10 @@ def _compile(directory: Path) -> None:
 
 
 def is_built() -> bool:
-    """Whether guests can run on this processor."""
+    """Return whether the preload library is built or is not needed on this processor."""
     return not _large() or _directory().is_dir()
 
 
 def environment() -> dict[str, str]:
-    """What a guest's kernel is started with."""
+    """Return the environment variables for starting a guest kernel."""
     return {"LD_PRELOAD": str(_directory() / "whole_state.so")} if _large() else {}

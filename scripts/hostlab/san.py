@@ -1,4 +1,4 @@
-"""Disks with two paths in a guest: LUNs from the kernel's own target, and iSCSI; faults of single paths."""
+"""Two-path disks for guests, from the kernel's SCSI target or over iSCSI, and fault injection for single paths."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -9,17 +9,17 @@ from scripts.hostlab.network import Net
 TARGET = "iqn.2001-05.com.example:lab"
 
 NETAPP, IBM, PURE = ("NETAPP", "LUN C-Mode"), ("IBM", "2145"), ("PURE", "FlashArray")
-"""Vendor and product of LUNs for which multipathd has settings of its own."""
+"""Vendor and product names for which multipathd has built-in settings."""
 
 
 def lun(number: int) -> str:
-    """The WWID of the kernel target's LUN of this number: NAA 6, the target's vendor number, and 25 digits of its serial."""
+    """Return the WWID of the kernel target's LUN `number`: NAA 6, the target's vendor ID, and 25 digits of the serial number."""
     return f"36001405{number:08x}00004000800000000"
 
 
 @dataclass(frozen=True)
 class LunPath:
-    """A path of a LUN: the kernel's name of the device now, and its place in SCSI."""
+    """A path of a LUN: its current kernel device name and its SCSI address."""
 
     device: str
     hcil: str
@@ -32,37 +32,37 @@ class San:
         self._guest = guest
 
     def up(self, luns: int, mebibytes: int = 64, of: Sequence[tuple[str, str]] = ()) -> None:
-        """Give the guest LUNs 1 to `luns` with two ALUA paths each; the first ones report themselves as these vendors' products."""
+        """Create LUNs 1 to `luns` with two ALUA paths each. The first LUNs report the vendor and product names in `of`."""
         self._guest.run(["san", "up", str(luns), str(mebibytes), *map(",".join, of)], seconds=180)
 
     def paths(self, wwid: str) -> list[LunPath]:
-        """The paths that the kernel has now, by their places."""
+        """Return the LUN's current paths, sorted by SCSI address."""
         lines = self._guest.run(["san", "paths", wwid]).out.splitlines()
         return sorted((LunPath(*line.split()) for line in lines), key=lambda path: path.hcil)
 
     def alua(self, number: int, path: int, state: int) -> None:
-        """The access state of one path (1 or 2): 0 optimized, 1 non-optimized, 2 standby, 3 unavailable."""
+        """Set the ALUA state of path 1 or 2: 0 optimized, 1 non-optimized, 2 standby, 3 unavailable."""
         self._guest.run(["san", "alua", str(number), str(path), str(state)])
 
     def offline(self, device: str) -> None:
-        """The kernel gives up this path: every command over it fails."""
+        """Take a path offline, so that every command sent through it fails."""
         self._guest.run(f"echo offline > /sys/block/{device}/device/state")
 
     def online(self, device: str) -> None:
-        """The path works again."""
+        """Bring a path back online."""
         self._guest.run(f"echo running > /sys/block/{device}/device/state")
 
     def delete(self, device: str) -> None:
-        """The path is gone from the kernel, as when it is unplugged."""
+        """Delete a path from the kernel, as if it were unplugged."""
         self._guest.run(f"echo 1 > /sys/block/{device}/device/delete; udevadm settle")
 
     def rescan(self) -> None:
-        """Find what was deleted, under whatever name the kernel gives it now."""
+        """Rediscover deleted paths. The kernel may give them new device names."""
         self._guest.run(["san", "rescan"])
 
 
 def serve_iscsi(target: Guest, luns: int, mebibytes: int = 64) -> None:
-    """Make a guest an iSCSI target. It listens everywhere; who discovers it over a network is told of the portal there."""
+    """Make a guest an iSCSI target. It listens on all networks, and discovery returns the portal on the initiator's network."""
     lines = [f"tgtadm --lld iscsi --op new --mode target --tid 1 -T {TARGET}"]
     for number in range(1, luns + 1):
         file = f"/var/lib/lab-san/iscsi{number}.raw"
@@ -79,7 +79,7 @@ def serve_iscsi(target: Guest, luns: int, mebibytes: int = 64) -> None:
 
 
 def log_in(guest: Guest, target: Guest, *, silence_seconds: int = 5) -> None:
-    """Log a guest in over both networks. A portal that is silent for `silence_seconds` is given up after as long again."""
+    """Log a guest in over both networks. A portal that is silent for `silence_seconds` fails after the same time again."""
     settings = {
         "node.session.timeo.replacement_timeout": silence_seconds,
         "node.conn[0].timeo.noop_out_interval": silence_seconds,

@@ -1,8 +1,8 @@
 /* Lets User-Mode Linux run on processors with a large register state, such as those with AMX.
 
-   Its kernel keeps 2,696 bytes of a process's extended state, and puts back as many. This machine's kernel takes the whole state or none
-   (xstateregs_set in arch/x86/kernel/fpu/regset.c). So what is beyond the guest's part is filled in from the process as it is. Loaded
-   before libc into the guest's kernel, which alone calls ptrace. */
+   The guest kernel saves and restores only 2,696 bytes of a process's extended state. The host kernel accepts only the complete state
+   (xstateregs_set in arch/x86/kernel/fpu/regset.c). This wrapper fills in the rest from the current state of the process. It is
+   preloaded into the guest kernel, which is the only caller of ptrace. */
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -15,7 +15,7 @@
 long ptrace(enum __ptrace_request request, ...)
 {
     static long (*real)(enum __ptrace_request, pid_t, void *, void *);
-    static char state[65536]; /* not on the stack: the guest's kernel has small ones, and one thread */
+    static char state[65536]; /* Static because the guest kernel has small stacks and only one thread. */
     va_list rest;
     va_start(rest, request);
     pid_t pid = va_arg(rest, pid_t);

@@ -1,4 +1,4 @@
-"""The acceptance scenario on the real thing: three guests, real LUNs, and a mounted file system on one that has to survive each step."""
+"""The acceptance scenario on three lab guests with real LUNs. A file system mounted on one LUN must survive every step."""
 
 import tempfile
 import time
@@ -17,21 +17,21 @@ PROGRAM = "/usr/sbin/multipathd"
 
 
 class Volume:
-    """A volume group on LUN A with a mounted file system, in every guest; each check writes, and reads all that was ever written."""
+    """A volume group on LUN A with a mounted file system, in every guest. Each check writes a file and reads back all files."""
 
     def __init__(self, wwid: str) -> None:
         self._wwid = wwid
         self._written: list[str] = []
 
     def make(self, node: Node) -> None:
-        """Once the map is there."""
+        """Wait for the map, then create the volume and mount it."""
         device = node.disk(self._wwid)
         node.guest.run(f"pvcreate -q {device} && vgcreate -q vg_san {device}")
         node.guest.run("lvcreate -q -y -W y -n data -l 100%FREE vg_san && mkfs.ext4 -q /dev/vg_san/data")
         node.guest.run(f"mkdir -p {MOUNT} && mount /dev/vg_san/data {MOUNT}")
 
     def check(self, nodes: list[Node], moment: str) -> None:
-        """It is still the same file system, written through to the disk and readable."""
+        """Verify that it is still the same file system, that writes reach the disk, and that all data is readable."""
         text = f"{moment}\n"
         self._written.append(text)
         number = len(self._written)
@@ -49,15 +49,15 @@ class Volume:
         each(nodes, use)
 
     def give_up(self, node: Node) -> None:
-        """Nothing uses the LUN any more."""
+        """Unmount the file system and deactivate the volume group, so that the LUN is unused."""
         node.guest.run(f"umount {MOUNT} && vgchange -q -an vg_san && udevadm settle")
 
 
 class Scenario(Acceptance[Node]):
-    """The ten steps; faults are the kernel's own, and a partition is made in the neighbour tables."""
+    """The ten steps, with faults injected in the kernel and partitions made in the neighbour tables."""
 
     lun_a, lun_b, hand_made = lun(1), lun(2), lun(3)
-    patience = 90.0  # a host that waits for a LUN to be let go of looks every minute
+    patience = 90.0  # A host that waits for a LUN to be released checks once a minute.
     pause = 0.2
 
     def __init__(self, nodes: list[Node]) -> None:
@@ -67,9 +67,9 @@ class Scenario(Acceptance[Node]):
         self._failed = ""
 
     def run(self, node: Node, *words: str, status: int = 0) -> str:
-        done = node.run(*words, check=False)
-        assert done.code == status, f"{node.name}: pathmesh {' '.join(words)}: exit {done.code}, not {status}: {done.err}"
-        return done.out
+        result = node.run(*words, check=False)
+        assert result.code == status, f"{node.name}: pathmesh {' '.join(words)}: exit {result.code}, not {status}: {result.err}"
+        return result.out
 
     def allow_by_hand(self, node: Node, wwid: str) -> None:
         node.allow_by_hand(wwid)
@@ -109,10 +109,10 @@ class Scenario(Acceptance[Node]):
         node.start_agent()
 
     def partition(self, *sides: list[Node]) -> None:
-        """Whatever goes to another side is sent to an address that nobody has, and so is lost without a word."""
+        """Direct traffic for the other sides to an unused MAC address, so that it is dropped silently."""
         for side in sides:
-            strangers = [node for node in self.nodes if node not in side]
-            self._parted += [(node, Net.MANAGEMENT.address(other.guest.number)) for node in side for other in strangers]
+            blocked = [node for node in self.nodes if node not in side]
+            self._parted += [(node, Net.MANAGEMENT.address(other.guest.number)) for node in side for other in blocked]
         for node, address in self._parted:
             node.guest.run(f"ip neighbour replace {address} dev vec0 lladdr 02:00:00:00:00:00 nud permanent")
 
@@ -122,10 +122,10 @@ class Scenario(Acceptance[Node]):
         self._parted = []
 
     def look_at_host(self, node: Node) -> None:
-        """The daemon has the maps under their names, its parser objects to nothing, and a volume group is made on LUN A."""
+        """Verify the map names and that the parser reports no warnings, then create a volume group on LUN A."""
         assert {self.lun_a: "vmpool-a", self.lun_b: "vmpool-b"}.items() <= node.maps().items(), f"{node.name}: {node.maps()}"
-        said = node.guest.run("multipath -t 2>&1 >/dev/null").out
-        assert said == "", f"{node.name}: multipath -t: {said}"
+        warnings = node.guest.run("multipath -t 2>&1 >/dev/null").out
+        assert warnings == "", f"{node.name}: multipath -t: {warnings}"
         self._volume.make(node)
 
     def look_at_data(self, moment: str) -> None:
@@ -136,12 +136,12 @@ class Scenario(Acceptance[Node]):
         assert self.hand_made in self.n1.maps(), "the map of the hand-made entry is gone"
 
     def let_go(self, node: Node) -> None:
-        """The map of a mounted file system never goes; its name and its line stay until nobody uses it, and the node says so."""
+        """Verify that the map, alias and allow-list entry of a mounted LUN remain and that the node reports this. Then release the LUN."""
         assert node.maps().get(self.lun_a) == "vmpool-a", f"{node.name}: the map under the file system: {node.maps()}"
 
         def deferred() -> bool:
             apply = node.apply()
-            return "prune-deferred" in {said["code"] for said in (*apply["errors"], *apply["notes"])}
+            return "prune-deferred" in {entry["code"] for entry in (*apply["errors"], *apply["notes"])}
 
         self.wait(f"{node.name} defers", deferred)
         assert self.lun_a in node.allowed(), f"{node.name} has pruned a LUN in use"
@@ -150,7 +150,7 @@ class Scenario(Acceptance[Node]):
 
 
 def play(say: Callable[[str], None]) -> bool:
-    """Boot three guests and run the steps; whether all hold."""
+    """Boot three guests, run the steps, and return whether all passed."""
     began = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="pathmesh-lab-") as directory, running(Path(directory) / "lab", ["n1", "n2", "n3"]) as lab:
         nodes = [Node(guest) for guest in lab.guests]

@@ -1,9 +1,8 @@
-"""The real parser of multipath-tools over files that were rendered, on a machine that has neither the tools nor device-mapper.
+"""A runner for the real multipath-tools parser, to check rendered files on a machine without the tools or device-mapper.
 
-`multipath -t` reads /etc/multipath.conf and /etc/multipath/conf.d, and no option tells it otherwise; so it runs in a mount namespace of
-its own in which /etc is a directory of ours. Its exit status is always 0: what it thinks of a file is on standard error, a line for each
-objection, and standard output is the whole configuration as it would be in effect. The program comes unpacked from the machine's package
-archive, once.
+`multipath -t` always reads /etc/multipath.conf and /etc/multipath/conf.d, so it runs in a private mount namespace with a temporary
+directory as /etc. Its exit status is always 0. It prints one warning per line on standard error, and the effective configuration on
+standard output. The program is unpacked once from the machine's package archive.
 """
 
 import os
@@ -24,7 +23,7 @@ from scripts.hostlab.packages import Archive, release, sources
 REQUIRE = "PATHMESH_REQUIRE_LAB"
 _SECONDS, _SECONDS_EACH = 20.0, 0.5
 _STAMP = re.compile(r"^[0-9]+\.[0-9]+ \| ", re.MULTILINE)
-_ACCOUNTS = (Path("/etc/passwd"), Path("/etc/group"), Path("/etc/nsswitch.conf"))  # it looks up the names of owners
+_ACCOUNTS = (Path("/etc/passwd"), Path("/etc/group"), Path("/etc/nsswitch.conf"))  # The parser looks up owner names.
 _INSIDE = """
 mount --bind "$1" /etc || exit
 for each in /etc/sets/*; do
@@ -34,20 +33,20 @@ for each in /etc/sets/*; do
 done
 """
 _NO_PROGRAM = ("", "126", "127")
-"""Exit statuses of a program that was not run; one that crashed is the file's fault."""
+"""Exit statuses that mean the program did not run. A crash, in contrast, is blamed on the file."""
 _RELEASE = re.compile(r"multipath-tools v([0-9]+)\.([0-9]+)\.([0-9]+)")
 
 
 @dataclass(frozen=True)
 class Verdict:
-    """What the parser objects to, a line each with file and line number, and the configuration that would be in effect."""
+    """The parser's warnings, each with a file name and line number, and the effective configuration."""
 
     warnings: tuple[str, ...]
     effective: str
 
 
 def tools() -> Path:
-    """The unpacked tools, fetched if they are not there. LabError if they cannot be had."""
+    """Return the directory of the unpacked tools, downloading them if needed. Raises LabError if they are unavailable."""
     target = cache.entry("multipath", release(), [path.read_text() for path in sources()])
     return cache.build(target, _unpack)
 
@@ -62,7 +61,7 @@ def _unpack(directory: Path) -> None:
 
 
 def check_directory(directory: Path) -> Verdict:
-    """What the parser says of DIR/multipath.conf and DIR/conf.d, as far as they are there. LabError if it cannot be run."""
+    """Parse DIR/multipath.conf and DIR/conf.d, whichever exist. Raises LabError if the parser cannot run."""
     files: dict[str, bytes] = {}
     for path in (directory / "multipath.conf", *sorted((directory / "conf.d").glob("*"))):
         if path.is_file():
@@ -73,31 +72,31 @@ def check_directory(directory: Path) -> Verdict:
 
 
 def check(files: Mapping[str, bytes], shown: str = "") -> Verdict:
-    """The same for files by name (`multipath.conf`, `conf.d/NAME`). Warnings name them as `shown`/NAME."""
+    """Parse files given by name (`multipath.conf`, `conf.d/NAME`). Warnings refer to them as `shown`/NAME."""
     return check_each([files], shown)[0]
 
 
 def check_each(sets: Sequence[Mapping[str, bytes]], shown: str = "") -> list[Verdict]:
-    """The same for many sets of files, each by itself; in one namespace, so that a set costs a few hundredths of a second."""
+    """Parse several independent sets of files. They share one namespace, so a set takes only a few hundredths of a second."""
     with tempfile.TemporaryDirectory(prefix="pathmesh-dropin-") as directory:
         etc = Path(directory) / "etc"
         etc.mkdir()
-        for known in _ACCOUNTS:
-            if known.is_file():
-                shutil.copy(known, etc)
+        for account_file in _ACCOUNTS:
+            if account_file.is_file():
+                shutil.copy(account_file, etc)
         (etc / "multipath").symlink_to("current/multipath")
         (etc / "multipath.conf").symlink_to("current/multipath.conf")
-        places = [etc / "sets" / f"{number:06}" for number in range(len(sets))]
-        for place, files in zip(places, sets, strict=True):
-            (place / "multipath" / "conf.d").mkdir(parents=True)
+        set_dirs = [etc / "sets" / f"{number:06}" for number in range(len(sets))]
+        for set_dir, files in zip(set_dirs, sets, strict=True):
+            (set_dir / "multipath" / "conf.d").mkdir(parents=True)
             for name, content in files.items():
-                (place / name if name == "multipath.conf" else place / "multipath" / name).write_bytes(content)
-        done = _run(["sh", "-c", _INSIDE, "sh", str(etc), str(_program(tools()))], _SECONDS + _SECONDS_EACH * len(sets))
-        outputs = [tuple(_read(place / name) for name in ("status", "err", "out")) for place in places]
-    unable = next((f"exit {status.strip()}: {err}" for status, err, _ in outputs if status.strip() in _NO_PROGRAM), "")
-    if done.returncode or unable:
-        said = (unable or done.stderr).strip().splitlines() or [f"exit {done.returncode}"]
-        raise LabError(f"the parser cannot be run: {said[-1][:300]}", "it needs a mount namespace: root, or user namespaces for everybody")
+                (set_dir / name if name == "multipath.conf" else set_dir / "multipath" / name).write_bytes(content)
+        result = _run(["sh", "-c", _INSIDE, "sh", str(etc), str(_program(tools()))], _SECONDS + _SECONDS_EACH * len(sets))
+        outputs = [tuple(_read(set_dir / name) for name in ("status", "err", "out")) for set_dir in set_dirs]
+    failure = next((f"exit {status.strip()}: {err}" for status, err, _ in outputs if status.strip() in _NO_PROGRAM), "")
+    if result.returncode or failure:
+        lines = (failure or result.stderr).strip().splitlines() or [f"exit {result.returncode}"]
+        raise LabError(f"the parser cannot be run: {lines[-1][:300]}", "it needs a mount namespace: root, or unprivileged user namespaces")
     return [_verdict(status.strip(), err, out, f"{shown}/" if shown else "") for status, err, out in outputs]
 
 
@@ -115,24 +114,24 @@ def _verdict(status: str, errors: str, effective: str, prefix: str) -> Verdict:
 
 @lru_cache(maxsize=1)
 def version() -> tuple[int, int, int]:
-    """The release of the tools. LabError if they cannot be had, or do not say."""
-    done = _run([str(_program(tools())), "-h"], _SECONDS)
-    found = _RELEASE.search(done.stdout + done.stderr)
-    if found is None:
-        raise LabError("the tools do not tell their release")
-    major, minor, patch = map(int, found.groups())
+    """Return the version of the tools. Raises LabError if they are unavailable or do not report it."""
+    result = _run([str(_program(tools())), "-h"], _SECONDS)
+    match = _RELEASE.search(result.stdout + result.stderr)
+    if match is None:
+        raise LabError("the tools do not report their version")
+    major, minor, patch = map(int, match.groups())
     return major, minor, patch
 
 
 def why_not() -> str:
-    """Why the parser cannot be run here; empty if it can. It is fetched only if `PATHMESH_REQUIRE_LAB` is set."""
+    """Return the reason why the parser cannot run, or an empty string. Downloads it only if `PATHMESH_REQUIRE_LAB` is set."""
     try:
         target = cache.entry("multipath", release(), [path.read_text() for path in sources()])
         if not target.is_dir() and not os.environ.get(REQUIRE):
             return "multipath-tools are not unpacked: ./scripts/check-dropin --fetch"
         check({"multipath.conf": b"defaults {\n}\n"})
-    except LabError as fault:
-        return fault.message
+    except LabError as error:
+        return error.message
     return ""
 
 
@@ -144,7 +143,7 @@ def _program(root: Path) -> Path:
 
 
 def _run(command: Sequence[str], seconds: float) -> "subprocess.CompletedProcess[str]":
-    """Run a command with the tools' libraries in a mount namespace of its own."""
+    """Run a command with the tools' libraries in a private mount namespace."""
     root = tools()
     libraries = [str(path) for path in (root / "lib", *root.glob("lib/*-linux-gnu"), *root.glob("usr/lib/*-linux-gnu")) if path.is_dir()]
     private = ["unshare", "--mount"] if os.geteuid() == 0 else ["unshare", "--map-root-user", "--mount"]
@@ -154,12 +153,12 @@ def _run(command: Sequence[str], seconds: float) -> "subprocess.CompletedProcess
         return subprocess.run(
             [*private, *command], capture_output=True, text=True, errors="replace", timeout=seconds, check=False, env=environment
         )
-    except subprocess.TimeoutExpired as fault:
-        raise LabError(f"the parser takes longer than {seconds:g} s") from fault
+    except subprocess.TimeoutExpired as error:
+        raise LabError(f"the parser takes longer than {seconds:g} s") from error
 
 
 def main(words: list[str]) -> int:
-    """Exit status 0: nothing to object; 1: the objections are printed; 2: it could not be run."""
+    """Print the parser's warnings. Return 0 if there are none, 1 if there are any, and 2 if the parser could not run."""
     if len(words) != 1 or words[0] in ("-h", "--help"):
         print("usage: scripts/check-dropin DIR | --fetch\n  DIR holds multipath.conf, conf.d, or both", file=sys.stderr)
         return 2
@@ -168,8 +167,8 @@ def main(words: list[str]) -> int:
             print(tools())
             return 0
         verdict = check_directory(Path(words[0]))
-    except (LabError, OSError) as fault:
-        print(f"check-dropin: {fault}", file=sys.stderr)
+    except (LabError, OSError) as error:
+        print(f"check-dropin: {error}", file=sys.stderr)
         return 2
     for line in verdict.warnings:
         print(line)

@@ -1,6 +1,6 @@
-"""How long a fault of a path takes to reach the matrices: from the kernel's event to its own node's cell, and from there to the others'.
+"""Latency of a path fault: from the kernel event to the affected node's cell, and from there to the other nodes.
 
-The guests' monotonic clocks all follow this host's at a fixed distance, which is measured; so times of several guests can be compared.
+Each guest's monotonic clock has a fixed offset from this host's. The offsets are measured, so times from different guests can be compared.
 """
 
 import time
@@ -11,44 +11,44 @@ from typing import Any
 from scripts.cluster.nodes import wait_for
 from scripts.hostlab.node import Node
 
-LISTENER = "/lab/guest/hear.py"
+LISTENER = "/lab/guest/log_uevents.py"
 HEARD = "/run/lab-heard"
 
 
 @dataclass(frozen=True)
 class Spread:
-    """One fault, in this host's CLOCK_MONOTONIC nanoseconds: when it was made, the kernel's first event of it, when each node had it."""
+    """The times of one fault, in this host's CLOCK_MONOTONIC nanoseconds: injection, first kernel event, and arrival at each node."""
 
     made: int
     kernel: int
     arrived: dict[str, int]
     victim: str
     uncertain: int
-    """How far two times of different guests may be off."""
+    """The maximum error between times from different guests."""
 
     @property
     def announced_ms(self) -> float:
-        """From making the fault to the kernel's event: until something used the path, or multipathd looked at it."""
+        """The time from injection to the kernel event, which occurs when I/O uses the path or multipathd checks it."""
         return (self.kernel - self.made) / 1e6
 
     @property
     def detected_ms(self) -> float:
-        """From the kernel's event to the cell of its own node."""
+        """The time from the kernel event to the affected node's cell."""
         return (self.arrived[self.victim] - self.kernel) / 1e6
 
     @property
     def spread_ms(self) -> float:
-        """From there to the last of the other nodes."""
+        """The time from the affected node's cell to the last of the other nodes."""
         return (max(self.arrived.values()) - self.arrived[self.victim]) / 1e6
 
     @property
     def shown_ms(self) -> float:
-        """From the kernel's event to the last of the matrices."""
+        """The time from the kernel event until every node shows the fault."""
         return (max(self.arrived.values()) - self.kernel) / 1e6
 
 
 class Stopwatch:
-    """Measures faults of one LUN on one node, as all nodes of the cluster show them."""
+    """A timer for faults of one LUN on one node (the victim), as seen by all nodes of the cluster."""
 
     def __init__(self, nodes: list[Node], victim: Node, wwid: str) -> None:
         self._nodes = nodes
@@ -58,16 +58,16 @@ class Stopwatch:
         self._listener = victim.guest.start(["python3", LISTENER], HEARD)
 
     def close(self) -> None:
-        """End the listener."""
+        """Stop the uevent logger."""
         self._victim.guest.run(["kill", str(self._listener)], check=False)
 
     def measure(self, fault: Callable[[], None], state: str = "degraded", seconds: float = 60.0) -> Spread:
-        """Make the fault, and wait until every node shows the LUN in this state on the victim. NotReached if one does not."""
+        """Inject the fault and wait until every node shows the LUN in `state` on the victim. Raises NotReached on timeout."""
         self.wait_quiet()
         offsets = {node.name: node.guest.clock_offset() for node in self._nodes}
-        begun, distance = {node.name: _newest(node) for node in self._nodes}, offsets[self._victim.name][0]
-        known = len(self._heard())
-        made = time.monotonic_ns()
+        cursors, offset = {node.name: _newest(node) for node in self._nodes}, offsets[self._victim.name][0]
+        skip = len(self._heard())
+        injected = time.monotonic_ns()
         fault()
         shown = {}
         for node in self._nodes:
@@ -77,32 +77,32 @@ class Stopwatch:
                 return cell if cell["state"] == state else None
 
             shown[node.name] = wait_for(f"{node.name} shows {self._victim.name} {state}", reads, seconds, 0.2)["seq"]
-        arrived = {node.name: self._arrival(node, begun[node.name], shown[node.name]) + offsets[node.name][0] for node in self._nodes}
-        told = [at + distance for at, line in self._heard()[known:] if _is_fault(line)]
-        assert told, f"the kernel of {self._victim.name} has told of nothing: {self._heard()[known:]}"
-        return Spread(made, told[0], arrived, self._victim.name, sum(off for _, off in offsets.values()))
+        arrived = {node.name: self._arrival(node, cursors[node.name], shown[node.name]) + offsets[node.name][0] for node in self._nodes}
+        event_times = [at + offset for at, line in self._heard()[skip:] if _is_fault(line)]
+        assert event_times, f"the kernel of {self._victim.name} reported no fault: {self._heard()[skip:]}"
+        return Spread(injected, event_times[0], arrived, self._victim.name, sum(off for _, off in offsets.values()))
 
     def wait_quiet(self, seconds: float = 1.5) -> None:
-        """Until the victim's stream has not moved for so long, as everybody sees it."""
+        """Wait until no node has added a trace entry for `seconds`, so that the victim's health stream is idle."""
 
         def quiet() -> bool:
             before = {node.name: _newest(node) for node in self._nodes}
             time.sleep(seconds)
             return all(_newest(node) == before[node.name] for node in self._nodes)
 
-        wait_for("nothing moves", quiet, 60, 0)
+        wait_for("the traces are idle", quiet, 60, 0)
 
     def _heard(self) -> list[tuple[int, list[str]]]:
         lines = [line.split() for line in self._victim.guest.read(HEARD).splitlines()]
         return [(int(words[0]), words[1:]) for words in lines if len(words) == 5]
 
     def _arrival(self, node: Node, after: int, seq: int) -> int:
-        """When the node took the victim's cells with this number or a later one, by its own clock."""
+        """Return when the node received the victim's cells with sequence number `seq` or later, by the node's own clock."""
         for entry in node.get(f"/v1/trace?after={after}")["entries"]:
             stream, _, position = entry["name"].partition(":")
             if entry["what"] == "health" and stream == self._victim.name and int(position.partition(".")[2]) >= seq:
                 return int(entry["monotonic_ns"])
-        raise AssertionError(f"{node.name} shows number {seq} of {self._victim.name}, and its trace does not tell when it came")
+        raise AssertionError(f"{node.name} shows number {seq} of {self._victim.name}, but its trace has no arrival time")
 
 
 def _newest(node: Node) -> int:
@@ -111,6 +111,6 @@ def _newest(node: Node) -> int:
 
 
 def _is_fault(words: list[str]) -> bool:
-    """Whether an event tells that a path of a map failed, or that a disk is gone."""
+    """Return whether a uevent reports a failed path or a removed disk."""
     action, subsystem, name, dm_action = words
     return dm_action == "PATH_FAILED" or (action == "remove" and subsystem == "block" and name.startswith("sd"))

@@ -1,7 +1,8 @@
-"""What the real parser objects to in files that were rendered, beside what was known before: newer words, and findings of our own.
+"""A filter that separates unexpected warnings of the real parser about rendered files from expected ones.
 
-A rendered file may hold what this release of the tools does not know yet, for it was made for a newer one; and the overrides are people's
-text, of which our own check has said what multipathd will not take. Every other objection is a fault: of the renderer, or of that check.
+Two kinds of warning are expected. A file rendered for a newer release may contain keywords that this release does not know. The
+overrides are written by users, and Pathmesh's own check reports the lines that multipathd will reject. Any other warning is a bug
+in the renderer or in that check.
 """
 
 import re
@@ -16,7 +17,7 @@ from apply.syntax.reader import Statement, read
 from scripts.hostlab.checks.dropin import Verdict
 
 BUILT_OUT = ("fpin",)
-"""Words that Debian's build of multipath-tools does not have; it says so."""
+"""Values that Debian's build of multipath-tools does not support and warns about."""
 _PLACE = re.compile(r"conf\.d/([^ ]+) line ([0-9]+)[,:]")
 _PLACELESS = (
     (re.compile(r"protocol section in ([^ ]+) missing type"), "overrides-incomplete"),
@@ -24,59 +25,59 @@ _PLACELESS = (
     (re.compile(r"duplicate device section for .* in ([^ ]+)"), "overrides-duplicate"),
     (re.compile(r"option 'features \"1 queue_if_no_path\"' is deprecated()"), ""),
 )
-"""Objections without a line, and the code of the finding that says the same; "" where it may mean nothing."""
+"""Warnings without a line number, each with the code of the equivalent finding, or "" if no finding is required."""
 _RENDERED = {**FILE.sections["defaults"].keywords, **FILE.sections["multipaths"].sections["multipath"].keywords}
 
 
 def objections(files: Mapping[str, bytes], verdict: Verdict, release: Version) -> list[str]:
-    """What the parser of that release says of `files` (by name, in conf.d) without having been expected to."""
+    """Return the unexpected warnings of that release's parser about `files`, which are keyed by their names in conf.d."""
     texts = {name: content.decode(errors="replace") for name, content in files.items()}
     return [line for line in verdict.warnings if not _expected(line, texts, release)]
 
 
 def _expected(warning: str, texts: Mapping[str, str], release: Version) -> bool:
     for pattern, code in _PLACELESS:
-        whole = pattern.search(warning)
-        if whole is not None and whole[1] in (OVERRIDES, "") and OVERRIDES in texts:
+        match = pattern.search(warning)
+        if match is not None and match[1] in (OVERRIDES, "") and OVERRIDES in texts:
             return not code or any(problem.code == code for problem in check(_own(texts[OVERRIDES])))
-    found = _PLACE.search(warning)
-    if found is None or found[1] not in texts:
+    location = _PLACE.search(warning)
+    if location is None or location[1] not in texts:
         return False
-    text, number = texts[found[1]], int(found[2])
-    if found[1] == MAIN:
+    text, number = texts[location[1]], int(location[2])
+    if location[1] == MAIN:
         return _is_newer(text.split("\n")[number - 1], release)
-    return found[1] == OVERRIDES and number in _remarked(text, release)
+    return location[1] == OVERRIDES and number in _remarked(text, release)
 
 
 def _is_newer(line: str, release: Version) -> bool:
-    """Whether a rendered line holds a word or a value that came later, or that this build leaves out."""
-    found = read(line).values(*_RENDERED)
-    return any(value in BUILT_OUT or since(name, value, _RENDERED[name]) > release for name, value in found.items())
+    """Return whether a rendered line has a keyword or value that is newer than `release` or omitted from this build."""
+    values = read(line).values(*_RENDERED)
+    return any(value in BUILT_OUT or since(name, value, _RENDERED[name]) > release for name, value in values.items())
 
 
 def _remarked(text: str, release: Version) -> frozenset[int]:
-    """The lines of a rendered overrides file of which our check says something, or whose words came later."""
-    own = _own(text)
-    header = text.count("\n") - own.count("\n")
-    lines = {problem.line for problem in check(own)}
-    newer = {each.line for section in read(own).children for each in _later(section, release)}
+    """Return the line numbers in a rendered overrides file that have a finding or use keywords newer than `release`."""
+    user_text = _own(text)
+    header = text.count("\n") - user_text.count("\n")
+    lines = {problem.line for problem in check(user_text)}
+    newer = {statement.line for section in read(user_text).children for statement in _later(section, release)}
     return frozenset(header + line for line in lines | newer)
 
 
 def _own(text: str) -> str:
-    """What people wrote of a rendered overrides file."""
+    """Return the user-written part of a rendered overrides file."""
     return body(text.encode()).decode() if is_ours(text.encode()) else text
 
 
 def _later(section: Statement, release: Version) -> list[Statement]:
-    """The statements in a section that came after that release, or that this build leaves out."""
-    known = {**FILE.sections, **FILE.sections["devices"].sections, **FILE.sections["overrides"].sections}
-    grammar = known.get(section.keyword)
-    found = []
-    for each in section.children:
-        word = grammar.keywords.get(each.keyword) if grammar is not None else None
-        if each.value is None:
-            found += _later(each, release)
-        elif word is not None and (each.value in BUILT_OUT or since(each.keyword, each.value, word) > release):
-            found.append(each)
-    return found
+    """Return the statements in a section that are newer than `release` or omitted from this build."""
+    grammars = {**FILE.sections, **FILE.sections["devices"].sections, **FILE.sections["overrides"].sections}
+    grammar = grammars.get(section.keyword)
+    newer = []
+    for child in section.children:
+        keyword = grammar.keywords.get(child.keyword) if grammar is not None else None
+        if child.value is None:
+            newer += _later(child, release)
+        elif keyword is not None and (child.value in BUILT_OUT or since(child.keyword, child.value, keyword) > release):
+            newer.append(child)
+    return newer

@@ -1,7 +1,7 @@
-"""Runs in the guest: does what the lab asks, over the management network; the first process reaps and the second serves.
+"""The server in each guest that executes the lab's requests, received over the management network.
 
-A request is a length (4 bytes, big endian) and as many bytes of JSON; so is the answer. After `connect` the connection is a pipe to a unix
-socket of the guest. Standard library only: this runs before anything else is there.
+Requests and responses are JSON with a 4-byte big-endian length prefix. After a `connect` request, the connection is forwarded to a
+unix socket in the guest. This module uses only the standard library, because it runs before anything else is available.
 """
 
 import base64
@@ -25,7 +25,7 @@ _LENGTH = struct.Struct(">I")
 
 
 def run(asked: dict[str, Any]) -> dict[str, Any]:
-    """Run a program to its end, or to its time-out; then its whole session is killed."""
+    """Run a program until it exits. On timeout, kill its whole session."""
     process = subprocess.Popen(
         asked["command"],
         stdin=subprocess.PIPE,
@@ -45,7 +45,7 @@ def run(asked: dict[str, Any]) -> dict[str, Any]:
 
 
 def start(asked: dict[str, Any]) -> dict[str, Any]:
-    """Start a program that stays; its words go to the file `log`."""
+    """Start a background program whose output is appended to the file `log`."""
     with Path(asked["log"]).open("ab") as log:
         process = subprocess.Popen(
             asked["command"],
@@ -60,7 +60,7 @@ def start(asked: dict[str, Any]) -> dict[str, Any]:
 
 
 def clock(_asked: dict[str, Any]) -> dict[str, Any]:
-    """What CLOCK_MONOTONIC says here now."""
+    """Return the guest's current CLOCK_MONOTONIC time."""
     return {"ns": time.monotonic_ns()}
 
 
@@ -69,7 +69,7 @@ def _text(data: bytes) -> str:
 
 
 class Handler(socketserver.BaseRequestHandler):
-    """One connection: requests one after the other."""
+    """A handler that serves the requests of one connection in sequence."""
 
     def handle(self) -> None:
         connection: socket.socket = self.request
@@ -116,14 +116,14 @@ def _copy(source: socket.socket, target: socket.socket) -> None:
 
 
 class Server(socketserver.ThreadingTCPServer):
-    """One thread a connection."""
+    """A TCP server with one thread per connection."""
 
     allow_reuse_address = True
     daemon_threads = True
 
 
 def main() -> None:
-    """Serve in a child; stay behind as the process that inherits and reaps what others leave."""
+    """Serve requests in a child process, while PID 1 reaps orphaned processes."""
     child = os.fork() if os.getpid() == 1 else 0
     if child == 0:
         with Server(("0.0.0.0", PORT), Handler) as server:

@@ -1,6 +1,6 @@
-"""Runs in the guest: writes down the kernel's own events as they come, with the time of CLOCK_MONOTONIC. Standard library only.
+"""A logger of kernel uevents with CLOCK_MONOTONIC timestamps. It runs in the guest and uses only the standard library.
 
-A line each: nanoseconds, action, subsystem, the device's name, DM_ACTION or `-`.
+Each line contains the time in nanoseconds, the action, the subsystem, the device name, and DM_ACTION or `-`.
 """
 
 import os
@@ -12,8 +12,8 @@ FROM_KERNEL = 1
 
 
 def main() -> None:
-    """Until it is killed."""
-    os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))  # ahead of whoever else is woken by the event, to see when it came
+    """Log events until the process is killed."""
+    os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(10))  # Run before other listeners, for an accurate timestamp.
     with socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, NETLINK_KOBJECT_UEVENT) as kernel:
         kernel.bind((0, FROM_KERNEL))
         while True:
