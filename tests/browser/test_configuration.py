@@ -498,19 +498,19 @@ def test_two_browsers_edit_at_once_and_both_changes_are_kept(nodes: list[Node], 
     assert typed.evaluate("element => element.isConnected && element.value") == "11"
     save(one)
     view = one.get_by_role("dialog")
-    expect(view.get_by_role("heading", level=2)).to_have_text("The configuration changed meanwhile")
+    expect(view.get_by_role("heading", level=2)).to_have_text("The configuration changed while you were editing")
     clash = view.get_by_role("table", name="Changed by both: choose (1)").locator("tbody tr")
     assert [cell.strip() for cell in clash.locator("td").all_inner_texts()][:1] == ["5"]
     expect(clash).to_contain_text("13")
     expect(clash).to_contain_text("11")
     accessible(one)
-    view.get_by_role("button", name="Go on with this").click()
+    view.get_by_role("button", name="Use this result").click()
     expect(view).to_be_visible()  # nothing is chosen for anybody
     view.get_by_role("button", name="Not now").click()
     assert option(one, "polling-interval").input_value() == "11"
     one.get_by_role("button", name="Compare").click()
     view.get_by_label("Keep yours").check()
-    view.get_by_role("button", name="Go on with this").click()
+    view.get_by_role("button", name="Use this result").click()
     expect(one.locator(".moved")).to_be_hidden()
     assert sections(nodes[0])["global"]["polling-interval"] == "13"
     save(one)
@@ -530,7 +530,7 @@ def test_a_lun_that_was_removed_meanwhile_is_asked_about(nodes: list[Node], pane
     view = page.get_by_role("dialog")
     expect(view.locator(".three-way tbody tr").first).to_contain_text("no such entry")
     view.get_by_label("Keep yours").check()
-    view.get_by_role("button", name="Go on with this").click()
+    view.get_by_role("button", name="Use this result").click()
     expect(page.locator(f".lun-line[data-wwid='{LUN_B}'][data-change=added]")).to_be_visible()
     save(page)
     agree(page)  # a node that just lets go of its map may have it without its name: that is warned about
@@ -549,7 +549,7 @@ def test_texts_are_merged_line_by_line(nodes: list[Node], panel: Any, accessible
     expect(view.locator(".side")).to_have_count(3)
     expect(view.get_by_label("Both together")).to_have_value("# mine\n" + DEVICE.replace("retry 7", "retry 9"))
     accessible(page)
-    view.get_by_role("button", name="Go on with this").click()
+    view.get_by_role("button", name="Use this result").click()
     expect(area).to_have_value("# mine\n" + DEVICE.replace("retry 7", "retry 9"))
     assert nodes[0].get("/v1/overrides")["text"] == DEVICE.replace("retry 7", "retry 9")
 

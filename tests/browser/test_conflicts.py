@@ -251,7 +251,7 @@ def test_a_merge_that_is_typed_outlives_what_others_do(tear: Any, visit: Any) ->
     dots = [s["dot"] for s in conflicts(nodes[2])[A]["siblings"]]
     answer = nodes[2].ask("POST", f"/v1/conflicts/{A.replace('/', '%2F')}/resolve", {"dots": dots, "take": 1})
     assert answer.status == 200, answer
-    expect(card(page, A).get_by_text("Somebody else has ended this conflict")).to_be_visible()
+    expect(card(page, A).get_by_text("Another user has resolved this conflict")).to_be_visible()
     assert node.evaluate("element => element.isConnected && element.value") == "half-typ"
     expect(card(page, A).get_by_role("button", name="End the conflict")).to_be_hidden()
     card(page, A).get_by_role("button", name="Close").click()

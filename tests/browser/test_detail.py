@@ -176,7 +176,7 @@ def test_what_is_accepted_is_what_the_dialog_shows(cluster: Any, visit: Any) -> 
     n3.ask_host(f"del path {device(1, 1)}")
     wait_for("n1 sees that the other is lost", lambda: _cell(n1, LUN_B, "n3")["paths"]["usable"] == 1, 10)
     dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()
-    dialog.locator(".fault:has-text('The paths have changed meanwhile')").wait_for()
+    dialog.locator(".fault:has-text('The paths have changed')").wait_for()
     assert acks(n1).get(f"ack/n3/{LUN_B}") == before, "nothing was written"
     assert parts(dialog, "n3") == {"active": [ends(n3, 2)], "lost": [ends(n3, 1)]}
     assert dialog.get_by_label("Reason").input_value() == "typed"

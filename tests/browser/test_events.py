@@ -118,11 +118,11 @@ def test_held_the_list_stays_and_says_how_many_wait(calm: Any, visit: Any) -> No
     before = page.locator(".event").first.get_attribute("data-cursor")
     calm.ask_host(f"fail path {device(0, 1)}")
     try:
-        page.get_by_role("button", name="Go on (2 new)").wait_for()  # the path has failed, and the LUN is degraded
+        page.get_by_role("button", name="Resume (2 new)").wait_for()  # the path has failed, and the LUN is degraded
         assert page.locator(".event").first.get_attribute("data-cursor") == before
     finally:
         calm.ask_host(f"reinstate path {device(0, 1)}")
-    page.get_by_role("button", name=re.compile(r"Go on \([45] new\)")).click()  # the path is back, recovering, and perhaps healthy
+    page.get_by_role("button", name=re.compile(r"Resume \([45] new\)")).click()  # the path is back, recovering, and perhaps healthy
     page.locator(".event:has-text('is healthy')").first.wait_for()
     assert int(page.locator(".event").first.get_attribute("data-cursor")) > int(before)
 
@@ -215,9 +215,9 @@ SAID = {
     "edit": "n1 changed Defaults, LUN vmpool-a, Storage s and 4 more: why",
 }
 WORDS = """async (events) => {
-  const { wordsOf } = await import("/static/events/words.js");
+  const { describeEvent } = await import("/static/events/words.js");
   const names = { of: (wwid) => (wwid.startsWith("3") && wwid.includes("00a00") ? "vmpool-a" : "vmpool-b") };
-  return events.map((event) => wordsOf(event, names));
+  return events.map((event) => describeEvent(event, names));
 }"""
 
 
@@ -226,11 +226,11 @@ def test_every_kind_is_told_in_the_language_of_the_page_and_what_lacks_something
     page = visit(cluster.nodes[0]).page
     whole = [{"kind": kind, "message": "as told"} | sample for kind, sample in SAMPLES.items()]
     said = dict(zip(SAMPLES, page.evaluate(WORDS, whole), strict=True))
-    assert all(found["ours"] and "as told" not in found["words"] and "{" not in found["words"] for found in said.values()), said
+    assert all(found["localized"] and "as told" not in found["words"] and "{" not in found["words"] for found in said.values()), said
     assert {kind: said[kind]["words"] for kind in SAID} == SAID
     lacking = [{"kind": kind, "message": "as told"} | dict.fromkeys(sample) for kind, sample in SAMPLES.items()]
     odd = [{"kind": kind, "message": "as told", "node": {"x": 1}} for kind in [*KINDS, "of-a-later-version", "constructor"]]
-    assert all(found == {"words": "as told", "ours": False} for found in page.evaluate(WORDS, [*lacking, *odd]))
+    assert all(found == {"words": "as told", "localized": False} for found in page.evaluate(WORDS, [*lacking, *odd]))
 
 
 def test_every_kind_of_event_has_a_group_and_words(cluster: Any, visit: Any) -> None:

@@ -110,7 +110,7 @@ def test_a_revert_that_somebody_came_before_is_shown_anew_and_keeps_what_was_typ
     dialog.locator("input[name=reason]").fill("slowly typed")
     change(n1, LUN_A, no_path_retry="9")
     dialog.get_by_role("button", name="Revert").click()
-    dialog.locator(".fault:has-text('has changed meanwhile')").wait_for()
+    dialog.locator(".fault:has-text('The configuration has changed')").wait_for()
     assert options_of(n1, LUN_B)["no-path-retry"] == "5" and dialog.locator("input[name=reason]").input_value() == "slowly typed"
     dialog.get_by_role("button", name="Revert").click()
     page.wait_for_selector(".notice:has-text('Reverted by edit')")

@@ -148,7 +148,7 @@ def test_a_fault_of_the_page_stops_neither_a_loader_nor_who_else_listens(cluster
     found = opened.page.evaluate(
         """async (words) => {
           const { Emitter } = await import("/static/live.js");
-          const { serially } = await import("/static/loaders.js");
+          const { createLoader } = await import("/static/loaders.js");
           const told = [];
           const emitter = new Emitter();
           emitter.on("changed", () => { throw new Error(words); });
@@ -156,7 +156,7 @@ def test_a_fault_of_the_page_stops_neither_a_loader_nor_who_else_listens(cluster
           emitter.emit("changed", 1);
           window.broken = true;
           window.runs = 0;
-          const ask = serially(async () => {
+          const ask = createLoader(async () => {
             window.runs += 1;
             if (window.broken) throw new TypeError(words);
             told.push("loaded");
@@ -182,11 +182,11 @@ def test_what_is_refused_is_not_asked_for_again(cluster: Any, visit: Any) -> Non
     page = visit(cluster.nodes[0]).page
     refused = page.evaluate(
         """async () => {
-          const { serially } = await import("/static/loaders.js");
+          const { createLoader } = await import("/static/loaders.js");
           const { Problem } = await import("/static/api.js");
           const told = [];
           const tried = [400, 401, 403, 404, 408, 413, 415, 421, 422, 429, 500, 503, 0].map((status) =>
-            serially(async () => { throw new Problem(status, {}); }, () => told.push(status))());
+            createLoader(async () => { throw new Problem(status, {}); }, () => told.push(status))());
           await Promise.all(tried);
           return told;
         }"""
@@ -415,15 +415,15 @@ def test_a_fault_is_told_once_however_often_it_comes_and_only_while_it_is_one(cl
     page = visit(cluster.nodes[0]).page
     page.evaluate(
         """async () => {
-          const { notice, takeBack } = await import("/static/notices.js");
-          Object.assign(window, { notice, takeBack });
-          for (let times = 0; times < 12; times++) notice("refused", { fault: { code: "x" } });
+          const { notice, dismissErrors } = await import("/static/notices.js");
+          Object.assign(window, { notice, dismissErrors });
+          for (let times = 0; times < 12; times++) notice("refused", { error: { code: "x" } });
         }"""
     )
     assert [said.split("\n")[0:2] for said in notices(page)] == [["refused", "12 times"]]
-    page.evaluate("() => { for (let n = 0; n < 9; n++) window.notice(`fault ${n}`, { fault: { code: 'y' } }); }")
+    page.evaluate("() => { for (let n = 0; n < 9; n++) window.notice(`fault ${n}`, { error: { code: 'y' } }); }")
     assert len(notices(page)) == 5
-    page.evaluate("() => window.takeBack(({ code }) => code === 'y')")
+    page.evaluate("() => window.dismissErrors(({ code }) => code === 'y')")
     assert notices(page) == []
 
 
@@ -433,7 +433,7 @@ def test_what_an_action_failed_at_stays_when_the_page_is_live_again(cluster: Any
     page.evaluate(
         """async () => {
           const { notice } = await import("/static/notices.js");
-          notice("not ended", { fault: { code: "unreachable", message: "not ended" } });
+          notice("not ended", { error: { code: "unreachable", message: "not ended" } });
         }"""
     )
     page.evaluate(HIDE, True)

@@ -18,13 +18,13 @@ MERGE_TEXT = """async ([base, mine, theirs]) => {
   return mergeText(base, mine, theirs, { mine: "m", theirs: "t" });
 }"""
 MERGE = """async ([base, mine, theirs, keep]) => {
-  const { threeWay, wantedOver } = await import("/static/configuration/merge.js");
+  const { threeWay, rebaseChanges } = await import("/static/configuration/merge.js");
   const { Draft } = await import("/static/configuration/draft.js");
   const map = (object) => new Map(Object.entries(object));
   const rows = threeWay(map(base), map(mine), map(theirs));
   const clashes = rows.filter(({ kind }) => kind === "clash").map(({ id }) => id);
   const draft = new Draft();
-  draft.rebase(map(theirs), "", wantedOver(rows, map(theirs), new Set(keep ? clashes : [])));
+  draft.rebase(map(theirs), "", rebaseChanges(rows, map(theirs), new Set(keep ? clashes : [])));
   return { rows, clashes, result: Object.fromEntries(draft.document()), changes: draft.changes() };
 }"""
 WRITTEN = """async ([base, sent, later, theirs]) => {
@@ -38,13 +38,13 @@ WRITTEN = """async ([base, sent, later, theirs]) => {
   want(draft, map(sent));
   const snapshot = draft.snapshot();
   want(draft, map(later));
-  const isIn = draft.isIn(snapshot, map(theirs ?? sent));
-  if (isIn || theirs === null) draft.written(snapshot, map(theirs ?? sent), "1");
+  const isIn = draft.isSavedIn(snapshot, map(theirs ?? sent));
+  if (isIn || theirs === null) draft.markSaved(snapshot, map(theirs ?? sent), "1");
   return { isIn, digest: draft.digest, result: Object.fromEntries(draft.document()), touched: draft.touched };
 }"""
 BEGIN = """async ([values, winner, ancestor]) => {
-  const { begin } = await import("/static/conflicts/choice.js");
-  return begin(values, winner, ancestor ?? undefined);
+  const { initialMerge } = await import("/static/conflicts/choice.js");
+  return initialMerge(values, winner, ancestor ?? undefined);
 }"""
 
 

@@ -124,7 +124,7 @@ def test_an_open_row_shows_lost_paths_in_their_place_and_stays_as_it_is(cluster:
     accessible(page)
     page.get_by_role("button", name="Expect fewer paths on n3").click()
     dialog = page.get_by_role("dialog")
-    assert "1 path stays expected:" in dialog.inner_text() and "1 path is given up:" in dialog.inner_text()
+    assert "1 path stays expected:" in dialog.inner_text() and "1 path is no longer expected:" in dialog.inner_text()
     accessible(page)
     dialog.get_by_label("Reason").fill("cable moved")
     dialog.get_by_role("button", name="Expect fewer paths", exact=True).click()

@@ -348,5 +348,5 @@ def test_a_tab_counts_on_any_panel_and_while_nobody_sees_it(cluster: Any, visit:
     page.route("**/v1/matrix?*", lambda route: route.abort("connectionrefused"))
     page.clock.fast_forward(20_000)
     expect(page).to_have_title(re.compile(r"^\(2\?\) History"))
-    now = page.evaluate("async () => (await import('/static/strings.js')).time(new Date())")
+    now = page.evaluate("async () => (await import('/static/strings.js')).formatTime(new Date())")
     assert re.match(r"\d+ [A-Z]\w+", now), "a time of today is still true tomorrow"

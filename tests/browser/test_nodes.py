@@ -127,7 +127,7 @@ def test_a_node_that_is_gone_is_offline_for_all_and_comes_back(cluster: Any, vis
     page = visit(n1, "#/nodes").page
     page.wait_for_selector(".reach td[data-sees=ok]")
     element = node(page, "n3").element_handle()
-    expect(page.locator(".reach tbody tr").first.locator("td").nth(2)).to_have_attribute("title", "n1 → n3: hears and reaches it")
+    expect(page.locator(".reach tbody tr").first.locator("td").nth(2)).to_have_attribute("title", "n1 → n3: can receive and send")
     cell = page.locator(".reach tbody tr").first.locator("td").nth(2).element_handle()
     assert cell.get_attribute("data-sees") == "ok"
     n3.stop("agent", signal.SIGKILL)
@@ -178,7 +178,7 @@ def test_what_a_suspect_node_said_is_what_was_known_last(cluster: Any, visit: An
     assert words("n3")[1] == "unknown (last: failed" and words("n4") == ["unknown", "unknown"]
     assert node(page, "n3").locator(".problems li").get_attribute("data-state") == "unknown"
     expect(node(page, "n3").locator(".facts").first).to_contain_text(
-        "yes, but nothing is heard of it"
+        "yes, but the node is not responding"
     )  # the members are asked for by themselves
     assert node(page, "n1").locator("> .opener .labelled > .state[data-state=unknown]").count() == 0
     accessible(page)
@@ -216,7 +216,7 @@ def test_barriers_between_nodes_in_words(cluster: Any, visit: Any, accessible: A
     seen.page.goto(seen.page.url.partition("#")[0] + "#/nodes")
     seen.page.wait_for_selector(".reach td[data-sees=unheard]")
     lines = seen.page.locator(".reach-part .problems li").all_inner_texts()
-    assert lines == ["n1 hears n2, but nothing passes from n1 to n2.", "Nothing passes between n2 and n3."]
+    assert lines == ["n1 receives from n2, but nothing passes from n1 to n2.", "Nothing passes between n2 and n3."]
     assert seen.page.locator(".reach td[data-sees=cut]").count() == 2
     accessible(seen.page)
 

@@ -1,8 +1,8 @@
-// The API of the agent: every request of the page goes through here.
+// Client for the agent's HTTP API: requests with timeouts, and errors as `Problem` objects.
 
 import { t } from "./strings.js";
 
-/** What the agent refuses, or that it cannot be asked. `code` is stable, `detail` a line for people, `hint` may be empty. */
+/** An API error, or a failure to reach the agent. `code` is stable, `detail` is a human-readable line, and `hint` may be empty. */
 export class Problem extends Error {
   constructor(status, body, path = "") {
     super(body.detail || body.title || t("api.failed", { status }));
@@ -14,121 +14,125 @@ export class Problem extends Error {
     this.key = body.key;
     this.edit = body.edit;
     this.problems = body.problems || [];
-    /** What was asked for. */
+    /** The path of the failed request. */
     this.path = path;
   }
 
-  /** Whether a write that ended so may count all the same. */
+  /** Whether a write that failed with this error may have been committed anyway. */
   get uncertain() {
     return this.code === UNREACHABLE || this.code === "outcome-unknown";
   }
 }
 
-/** The agent did not answer, or not to the end. */
+/** Error code for a response that is missing or incomplete. */
 export const UNREACHABLE = "unreachable";
-/** How long an answer may take to begin, and then to end. Of a write that takes longer nobody knows what became. */
-const READ_PATIENCE_MS = 10_000;
-const WRITE_PATIENCE_MS = 30_000;
-const FETCH = { cache: "no-store", credentials: "same-origin" };
+/** Timeouts for the response headers, and again for the body. The outcome of a write that times out is unknown. */
+const READ_TIMEOUT_MS = 10_000;
+const WRITE_TIMEOUT_MS = 30_000;
+const FETCH_OPTIONS = { cache: "no-store", credentials: "same-origin" };
 
-let asked = "";
+let lastRequestPath = "";
 
-/** What `act` gives, and the path that it asks for before it waits for anything, "" for none. */
-export function noting(act) {
-  asked = "";
-  return { given: act(), path: asked };
+/** Call `callback`. Return its result and the path that it requests before its first `await` ("" if there is none). */
+export function traceRequest(callback) {
+  lastRequestPath = "";
+  return { result: callback(), path: lastRequestPath };
 }
 
-/** What `take` makes of the answer, which it may read only while this waits for it. */
-async function ask(method, path, take, { body, text, digest, accept = "application/json" } = {}) {
-  asked = path;
-  const sent = { Accept: accept };
+/** Send a request and return the result of `parse(response)`. The body may only be read while `parse` runs. */
+async function request(method, path, parse, { body, text, digest, accept = "application/json" } = {}) {
+  lastRequestPath = path;
+  const headers = { Accept: accept };
   let content;
   if (text !== undefined) {
-    sent["Content-Type"] = "text/plain; charset=utf-8";
+    headers["Content-Type"] = "text/plain; charset=utf-8";
     content = text;
   } else if (body !== undefined) {
-    sent["Content-Type"] = "application/json";
+    headers["Content-Type"] = "application/json";
     content = JSON.stringify(body);
   }
-  if (digest !== undefined) sent["If-Match"] = `"${digest}"`;
-  const patience = method === "GET" ? READ_PATIENCE_MS : WRITE_PATIENCE_MS;
+  if (digest !== undefined) headers["If-Match"] = `"${digest}"`;
+  const timeoutMs = method === "GET" ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS;
   const controller = new AbortController();
-  const late = () => controller.abort(unanswered(path, t("api.late", { seconds: patience / 1000 }), t("api.late-hint")));
-  let timer = setTimeout(late, patience);
+  const onTimeout = () => controller.abort(unreachableProblem(path, t("api.late", { seconds: timeoutMs / 1000 }), t("api.late-hint")));
+  let timer = setTimeout(onTimeout, timeoutMs);
   try {
-    const response = await fetch(path, { ...FETCH, method, headers: sent, body: content, signal: controller.signal });
+    const response = await fetch(path, { ...FETCH_OPTIONS, method, headers, body: content, signal: controller.signal });
     clearTimeout(timer);
-    timer = setTimeout(late, patience);
-    if (!response.ok) throw await problemOf(path, response);
-    return await take(response);
-  } catch (fault) {
-    // A body that breaks off or is none is no answer either.
-    throw fault instanceof Problem ? fault : unanswered(path);
+    timer = setTimeout(onTimeout, timeoutMs);
+    if (!response.ok) throw await parseProblem(path, response);
+    return await parse(response);
+  } catch (error) {
+    // A truncated or malformed body counts as no response.
+    throw error instanceof Problem ? error : unreachableProblem(path);
   } finally {
     clearTimeout(timer);
   }
 }
 
-function unanswered(path, detail = t("api.unreachable"), hint = "") {
+function unreachableProblem(path, detail = t("api.unreachable"), hint = "") {
   return new Problem(0, { code: UNREACHABLE, detail, hint }, path);
 }
 
-async function problemOf(path, response) {
+async function parseProblem(path, response) {
   let body = null;
   try {
     body = await response.json();
   } catch {
-    // no problem document: the status alone tells
+    // The body is not a problem document, so only the status is known.
   }
   const problem = new Problem(response.status, body ?? {}, path);
   if (problem.status === 401) dispatchEvent(new CustomEvent("pathmesh:no-session", { detail: problem }));
   return problem;
 }
 
-function tagOf(response) {
+function etagOf(response) {
   return (response.headers.get("etag") || "").replace(/^W\//, "").replaceAll('"', "");
 }
 
-/** GET JSON. */
+/** GET a JSON document. */
 export function get(path) {
-  return ask("GET", path, (response) => response.json());
+  return request("GET", path, (response) => response.json());
 }
 
-/** GET JSON or text, with the digest that a write made from it must name: `{body, digest}`. */
+/** GET JSON or text. Return `{body, digest}`. A write that is based on this body must send the digest. */
 export function read(path, { accept = "application/json" } = {}) {
-  return ask("GET", path, async (response) => ({ body: accept === "text/plain" ? await response.text() : await response.json(), digest: tagOf(response) }), { accept });
+  return request("GET", path, async (response) => ({ body: accept === "text/plain" ? await response.text() : await response.json(), digest: etagOf(response) }), { accept });
 }
 
-/** A write. `body` is sent as JSON, or `text` as plain text; `digest` is what it was made from; `dryRun` checks and writes nothing. */
+/**
+ * Send a write request, with `body` as JSON or `text` as plain text.
+ *
+ * `digest` is the version that the write is based on. With `dryRun`, the agent validates the request and writes nothing.
+ */
 export function write(method, path, { body, text, digest, dryRun = false, query = {} } = {}) {
   const parameters = new URLSearchParams(query);
   if (dryRun) parameters.set("dry_run", "true");
   const search = parameters.size ? `?${parameters}` : "";
-  return ask(method, path + search, async (response) => ({ body: await response.json(), digest: tagOf(response) }), { body, text, digest });
+  return request(method, path + search, async (response) => ({ body: await response.json(), digest: etagOf(response) }), { body, text, digest });
 }
 
-/** The body of an answer that goes on, as a stream of bytes; `signal` ends it. */
+/** Open an event stream and return its body as a stream of bytes. `signal` aborts it. */
 export async function stream(path, { headers, signal }) {
   let response;
   try {
-    response = await fetch(path, { ...FETCH, headers: { Accept: "text/event-stream", ...headers }, signal });
-  } catch (fault) {
-    throw fault instanceof Problem ? fault : unanswered(path);
+    response = await fetch(path, { ...FETCH_OPTIONS, headers: { Accept: "text/event-stream", ...headers }, signal });
+  } catch (error) {
+    throw error instanceof Problem ? error : unreachableProblem(path);
   }
-  if (!response.ok) throw await problemOf(path, response);
+  if (!response.ok) throw await parseProblem(path, response);
   return response.body;
 }
 
-/** Trade a one-time link for a session. */
+/** Exchange a one-time login link for a session. */
 export async function logIn(link) {
-  await ask("POST", "/login", () => null, { body: { link } });
+  await request("POST", "/login", () => null, { body: { link } });
 }
 
 /** End the session. */
 export async function logOut() {
-  await ask("POST", "/logout", () => null);
+  await request("POST", "/logout", () => null);
 }
 
-/** One segment of a path. */
+/** Escape one segment of a URL path. */
 export const segment = encodeURIComponent;

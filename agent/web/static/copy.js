@@ -1,17 +1,17 @@
-// Copying what the page shows.
+// A button that copies text to the clipboard.
 
 import { button } from "./dom.js";
 import { notice } from "./notices.js";
 import { t } from "./strings.js";
 
-/** A button that copies `text`. Where the browser does not allow that, `shown`, the element with the text, is marked. */
-export function copyButton(text, shown) {
+/** Create a button that copies `text`. If the browser denies clipboard access, the button selects the text in `sourceElement` instead. */
+export function copyButton(text, sourceElement) {
   return button(t("multipath.copy"), async () => {
     try {
       await navigator.clipboard.writeText(text);
       notice(t("multipath.copied", { text }));
     } catch {
-      getSelection().selectAllChildren(shown);
+      getSelection().selectAllChildren(sourceElement);
     }
   }, { class: "quiet small" });
 }

@@ -1,13 +1,20 @@
-// Elements from values. Whatever comes from the agent, and so from any node, becomes text or an attribute, never markup: nothing here parses.
+// Helpers that create and update DOM elements, and the modal dialog.
+//
+// Data from the agent can originate on any node. It only ever becomes text or an attribute value: this module never parses markup.
 
-const HIDDEN = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/g;
+const INVISIBLE_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff\ufff9-\ufffb]/g;
 
-/** Text with its control characters, and those that turn the writing direction, made visible. */
-export function visible(value) {
-  return String(value).replace(HIDDEN, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+/** Return the text with control characters and bidirectional formatting characters replaced by `\uXXXX` escapes. */
+export function escapeInvisible(value) {
+  return String(value).replace(INVISIBLE_CHARACTERS, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
-/** An element. Attributes with null, undefined or false are left out; `on` holds listeners; children that are no nodes become text. */
+/**
+ * Create an element.
+ *
+ * Attributes that are null, undefined or false are omitted. `on` maps event names to listeners. Children that are not DOM nodes become
+ * text.
+ */
 export function h(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
@@ -24,34 +31,34 @@ export function h(tag, attributes = {}, ...children) {
 function append(element, children) {
   for (const child of children.flat()) {
     if (child === null || child === undefined || child === false) continue;
-    element.append(child instanceof Node ? child : visible(child));
+    element.append(child instanceof Node ? child : escapeInvisible(child));
   }
 }
 
-/** Set an attribute if it is another one; null, undefined and false take it away. Addresses lead within the page only. */
+/** Set an attribute if its value differs. null, undefined and false remove it. An `href` must start with "#" or "/". */
 export function attr(element, name, value) {
   if (value === null || value === undefined || value === false) {
     if (element.hasAttribute(name)) element.removeAttribute(name);
     return;
   }
-  const wanted = value === true ? "" : String(value);
-  if (name === "href" && !/^[#/]/.test(wanted)) throw new TypeError(`href ${wanted}`);
+  const newValue = value === true ? "" : String(value);
+  if (name === "href" && !/^[#/]/.test(newValue)) throw new TypeError(`href ${newValue}`);
   if (/^(on|style$|src)/.test(name)) throw new TypeError(`attribute ${name}`);
-  if (element.getAttribute(name) !== wanted) element.setAttribute(name, wanted);
+  if (element.getAttribute(name) !== newValue) element.setAttribute(name, newValue);
 }
 
-/** Set the text of an element that holds nothing else, if it is another one; whether it was. */
+/** Set the text of an element that has no other children. Return whether the text changed. */
 export function text(element, value) {
-  const wanted = visible(value ?? "");
-  if (element.textContent === wanted) return false;
-  const only = element.firstChild;
-  if (only !== null && only === element.lastChild && only.nodeType === Node.TEXT_NODE) only.data = wanted;
-  else element.textContent = wanted;
+  const newValue = escapeInvisible(value ?? "");
+  if (element.textContent === newValue) return false;
+  const firstChild = element.firstChild;
+  if (firstChild !== null && firstChild === element.lastChild && firstChild.nodeType === Node.TEXT_NODE) firstChild.data = newValue;
+  else element.textContent = newValue;
   return true;
 }
 
-/** Text that a node or a person chose, kept from turning the direction of what stands around it. */
-export function named(value, attributes = {}) {
+/** Wrap text from a node or a user in `<bdi>`, so that it cannot change the direction of the surrounding text. */
+export function isolated(value, attributes = {}) {
   return h("bdi", attributes, value);
 }
 
@@ -61,28 +68,30 @@ export function fill(element, ...children) {
   append(element, children);
 }
 
-const known = new WeakMap();
+const childrenByParent = new WeakMap();
 
 /**
- * Keep one child for each item, in their order: children stay the same nodes for as long as their key is there, so focus, selection and what
- * was typed stay. `make(item)` gives a new element, `update(element, item)` is called for each.
+ * Reconcile the children of `parent` with `items`: one child per item, in order.
+ *
+ * A child is reused for as long as its key is present, which preserves focus, selection and typed input. `create(item)` returns the element
+ * for a new key. `update(element, item)` is called for every item.
  */
-export function keyed(parent, items, keyOf, make, update = () => {}) {
-  const before = known.get(parent) ?? new Map();
+export function syncChildren(parent, items, keyOf, create, update = () => {}) {
+  const before = childrenByParent.get(parent) ?? new Map();
   const after = new Map();
   for (const item of items) {
     const key = keyOf(item);
-    const element = before.get(key) ?? make(item);
+    const element = before.get(key) ?? create(item);
     update(element, item);
     after.set(key, element);
   }
   for (const [key, element] of before) if (after.get(key) !== element && element.parentNode === parent) element.remove();
-  place(parent, [...after.values()]);
-  known.set(parent, after);
+  orderChildren(parent, [...after.values()]);
+  childrenByParent.set(parent, after);
 }
 
-/** Put children in this order, moving as few as possible; one that holds the focus keeps it. */
-export function place(parent, children) {
+/** Put the children in the given order with as few moves as possible. A focused child keeps the focus. */
+export function orderChildren(parent, children) {
   let next = parent.firstChild;
   for (const child of children) {
     if (child === next) {
@@ -95,52 +104,54 @@ export function place(parent, children) {
   }
 }
 
-/** A button. */
+/** Create a button. */
 export function button(label, click, attributes = {}) {
   return h("button", { type: "button", ...attributes, on: { click } }, label);
 }
 
-/** The mark of a state: a shape and a colour; the word stands beside it or in the label. */
-export function mark(state) {
+/** Create the icon for a state: a shape and a colour. The caller must also give the state as text or in a label. */
+export function stateIcon(state) {
   return h("span", { class: "mark", "data-state": state, "aria-hidden": "true" });
 }
 
-/** Call `act` once the next frame is done. */
-export const afterPaint = (act) => requestAnimationFrame(() => setTimeout(act));
+/** Call `callback` after the next frame has been painted. */
+export const afterPaint = (callback) => requestAnimationFrame(() => setTimeout(callback));
 
-let ids = 0;
+let lastId = 0;
 
-/** An id that no other element has. */
-export function freshId(prefix) {
-  ids += 1;
-  return `${prefix}-${ids}`;
+/** Return a unique element id. */
+export function uniqueId(prefix) {
+  lastId += 1;
+  return `${prefix}-${lastId}`;
 }
 
-/** The panel in which a button was pressed last. A question may need an answer of the agent first, and by then another one may be shown. */
-let asking = null;
+/** The panel in which a button was last pressed. A dialog may have to wait for the agent, and the user can switch panels in that time. */
+let requestingPanel = null;
 addEventListener("click", ({ target }) => {
-  if (target.closest("button") && !target.closest("dialog")) asking = target.closest(".panel");
+  if (target.closest("button") && !target.closest("dialog")) requestingPanel = target.closest(".panel");
 }, { capture: true });
 
 /**
- * Give a dialog an entry of its own in the browser's history. `left()` is called once that is left, by Back, by another address or by the
- * function that is returned. While `held()` the entry is made anew instead.
+ * Give a dialog its own entry in the browser history, and return a function that leaves the entry.
+ *
+ * `onLeave()` is called when the entry is left by that function, the Back button or other navigation. While `isBusy()` is true, navigation
+ * pushes the entry again instead.
  */
-function historyEntry(id, held, left) {
+function pushHistoryEntry(id, isBusy, onLeave) {
   const address = location.href;
-  const own = `${performance.timeOrigin} ${id}`; // entries outlive a reload
-  const dialogs = [...(history.state?.dialogs ?? []), own];
+  const entryId = `${performance.timeOrigin} ${id}`; // history entries survive a reload
+  const dialogs = [...(history.state?.dialogs ?? []), entryId];
   const enter = () => history.pushState({ dialogs }, "", address);
   let leaving = false;
-  const moved = () => {
-    if (history.state?.dialogs?.includes(own)) return;
-    if (held() && !leaving) return enter();
+  const onPopState = () => {
+    if (history.state?.dialogs?.includes(entryId)) return;
+    if (isBusy() && !leaving) return enter();
     leaving = true;
-    removeEventListener("popstate", moved);
-    left();
+    removeEventListener("popstate", onPopState);
+    onLeave();
   };
   enter();
-  addEventListener("popstate", moved);
+  addEventListener("popstate", onPopState);
   return () => {
     if (!leaving) history.back();
     leaving = true;
@@ -148,54 +159,56 @@ function historyEntry(id, held, left) {
 }
 
 /**
- * A dialog that asks something: resolves to what `collect()` gives when it is confirmed, to null when it is not. `confirm(value)` may throw a
- * Problem, which is shown in the dialog; then it stays open with all that was typed. While it runs the dialog cannot be left, for what was
- * begun is not undone by that. Back closes it; over another panel than the one that asks it is not opened.
+ * Show a modal dialog. Resolve to the result of `collect()` if the user confirms, or to null otherwise.
+ *
+ * If `confirm(value)` throws a Problem, the dialog shows it and stays open with its input intact. The dialog cannot be closed while
+ * `confirm` runs, because closing would not undo the request. The Back button closes the dialog. It does not open if the user has left the
+ * panel that requested it.
  */
 export function dialog({ title, content, action, cancel, collect = () => true, confirm = async () => {}, danger = false }) {
-  if (asking?.hidden) return Promise.resolve(null);
+  if (requestingPanel?.hidden) return Promise.resolve(null);
   return new Promise((resolve) => {
-    const heading = freshId("dialog");
-    const fault = h("p", { class: "fault", role: "alert", hidden: true });
-    const yes = h("button", { type: "submit", class: danger ? "danger" : "primary" }, action);
-    const form = h("form", { method: "dialog" }, h("h2", { id: heading }, title), content, fault,
-      h("div", { class: "actions" }, button(cancel, () => end(), { class: "quiet" }), yes));
+    const heading = uniqueId("dialog");
+    const error = h("p", { class: "fault", role: "alert", hidden: true });
+    const submitButton = h("button", { type: "submit", class: danger ? "danger" : "primary" }, action);
+    const form = h("form", { method: "dialog" }, h("h2", { id: heading }, title), content, error,
+      h("div", { class: "actions" }, button(cancel, () => end(), { class: "quiet" }), submitButton));
     const element = h("dialog", { class: "dialog", "aria-labelledby": heading, tabindex: "-1" }, form);
     let result = null;
     let running = false;
-    const leave = historyEntry(heading, () => running, () => {
+    const leave = pushHistoryEntry(heading, () => running, () => {
       element.close();
       element.remove();
       resolve(result);
     });
-    // It stands until the browser has gone back, which would else undo a link that is followed meanwhile.
+    // The dialog stays open until the browser has gone back. Otherwise, going back could undo a link that the user follows in between.
     const end = () => {
       running = false;
       form.inert = true;
       leave();
     };
-    const runs = (now) => {
-      running = now;
-      attr(element, "aria-busy", now ? "true" : null);
-      // A browser that is asked often enough closes a dialog after all, but not one that says so.
-      attr(element, "closedby", now ? "none" : null);
-      if (now) element.focus(); // a button that is disabled loses it
-      for (const each of form.querySelectorAll(".actions button")) each.disabled = now;
+    const setBusy = (busy) => {
+      running = busy;
+      attr(element, "aria-busy", busy ? "true" : null);
+      // Browsers close a dialog after repeated close requests, unless it has closedby="none".
+      attr(element, "closedby", busy ? "none" : null);
+      if (busy) element.focus(); // a disabled button loses the focus
+      for (const actionButton of form.querySelectorAll(".actions button")) actionButton.disabled = busy;
     };
     form.addEventListener("submit", async (event) => {
       event.preventDefault();
       if (running || form.inert) return;
-      runs(true);
+      setBusy(true);
       try {
         const value = collect();
         await confirm(value);
         result = value;
         end();
       } catch (problem) {
-        runs(false);
-        yes.focus();
-        text(fault, [problem.message, problem.hint].filter(Boolean).join(" · "));
-        fault.hidden = false;
+        setBusy(false);
+        submitButton.focus();
+        text(error, [problem.message, problem.hint].filter(Boolean).join(" · "));
+        error.hidden = false;
       }
     });
     element.addEventListener("cancel", (event) => {

@@ -1,109 +1,112 @@
-// The one search behind the fields of all panels: the agent says which LUNs a text means, and each of them can be taken with a click.
+// LUN search for the search fields of all panels. The agent resolves the text to LUNs, and each suggestion can be selected with a click.
 
 import { get } from "./api.js";
 import { copyButton } from "./copy.js";
-import { button, h, keyed, named, text } from "./dom.js";
-import { serially } from "./loaders.js";
+import { button, h, isolated, syncChildren, text } from "./dom.js";
+import { createLoader } from "./loaders.js";
 import { t } from "./strings.js";
 
-const TYPING_MS = 200;
-const SHOWN = 4;
-const LONGEST = 256;
+const DEBOUNCE_MS = 200;
+const MAX_SUGGESTIONS = 4;
+const MAX_QUERY_LENGTH = 256;
 
-// Who marks a name or a WWID in a button, to seek it elsewhere, does not press that button.
+// Selecting a name or a WWID inside a button, for example to copy it, must not activate the button.
 addEventListener("click", (event) => {
   const words = event.detail > 0 && event.target.closest?.("button .words");
   if (words && !getSelection().isCollapsed && words.contains(getSelection().anchorNode)) event.stopPropagation();
 }, true);
 
-export class Finder {
+export class LunSearch {
   #app;
   #input;
-  #changed;
+  #onChange;
   #node;
-  #all;
+  #offerAll;
   #text = "";
-  #found = new Set();
+  #matches = new Set();
   #timer = 0;
   #load;
-  #ends;
+  #unsubscribers;
 
-  /** `changed` is called when other LUNs are meant. `node`: whose devices and ports count. `all`: any LUN can be taken, a removed one too. */
-  constructor(app, input, changed, { node = "", all = false } = {}) {
+  /**
+   * `onChange` is called when the set of matching LUNs changes. `node` restricts device and port matches to that node. With `all`, any LUN
+   * can be selected, including a removed one.
+   */
+  constructor(app, input, onChange, { node = "", all = false } = {}) {
     this.#app = app;
     this.#input = input;
-    this.#changed = changed;
+    this.#onChange = onChange;
     this.#node = node;
-    this.#all = all;
+    this.#offerAll = all;
     this.list = h("ul", { "aria-label": t("search.hits") });
     this.more = h("p", { class: "muted" });
     this.element = h("div", { class: "hits", hidden: true }, this.list, this.more);
-    // A field that is left acts on what was half typed, and what is clicked would move away.
+    // Keep the focus in the field. On blur, the field would apply its incomplete text and move the clicked suggestion away.
     this.list.addEventListener("mousedown", (event) => event.target.closest("button") && event.preventDefault());
-    const wanted = () => this.#text !== "" && input.isConnected && input.closest("[hidden]") === null;
-    this.#load = serially(() => this.#read(), app.failed, wanted);
+    const isNeeded = () => this.#text !== "" && input.isConnected && input.closest("[hidden]") === null;
+    this.#load = createLoader(() => this.#search(), app.showError, isNeeded);
     input.title = t("search.what");
     input.addEventListener("input", () => this.follow());
-    this.#ends = ["edit", "late-edit", "node", "resumed"].map((kind) => app.live.on(kind, () => this.#text && this.#soon()));
+    this.#unsubscribers = ["edit", "late-edit", "node", "resumed"].map((kind) => app.live.on(kind, () => this.#text && this.#scheduleSearch()));
   }
 
-  /** Seek what stands in the field: for whoever writes into it. */
+  /** Search for the field's current value. Call this after setting the value from code. */
   follow() {
-    const sought = this.#input.value.trim().slice(0, LONGEST);
-    if (sought === this.#text) return;
-    this.#text = sought;
+    const query = this.#input.value.trim().slice(0, MAX_QUERY_LENGTH);
+    if (query === this.#text) return;
+    this.#text = query;
     this.#show([]);
-    this.#soon();
+    this.#scheduleSearch();
   }
 
-  /** Whether the text means this LUN. */
-  means = (wwid) => this.#found.has(wwid);
+  /** Whether the search text matches this LUN. */
+  matchesWwid = (wwid) => this.#matches.has(wwid);
 
   close() {
     clearTimeout(this.#timer);
-    for (const end of this.#ends) end();
+    for (const unsubscribe of this.#unsubscribers) unsubscribe();
   }
 
-  #soon() {
+  #scheduleSearch() {
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(this.#load, TYPING_MS);
+    this.#timer = setTimeout(this.#load, DEBOUNCE_MS);
   }
 
-  async #read() {
-    const sought = this.#text;
-    if (!sought) return;
-    const { luns } = await get(`/v1/search?${new URLSearchParams({ q: `${sought} ${this.#node}`.trim() })}`);
-    if (sought === this.#text) this.#show(luns);
+  async #search() {
+    const query = this.#text;
+    if (!query) return;
+    const { luns } = await get(`/v1/search?${new URLSearchParams({ q: `${query} ${this.#node}`.trim() })}`);
+    if (query === this.#text) this.#show(luns);
   }
 
   #show(hits) {
     const word = this.#text.toLowerCase();
-    const plain = (hit) => hit.configured && ["name", "wwid"].includes(hit.by) && hit.text.toLowerCase().includes(word);
-    const taken = (hit) => [hit.wwid, `wwid/${hit.wwid}`, hit.alias].includes(this.#text);
-    const offered = hits.filter((hit) => !(this.#all ? taken(hit) : plain(hit)));
-    keyed(this.list, offered.slice(0, SHOWN), (hit) => JSON.stringify(hit), (hit) => this.#line(hit));
-    text(this.more, offered.length > SHOWN ? t("search.more", { n: offered.length - SHOWN }) : "");
-    this.element.hidden = offered.length === 0;
-    const before = this.#found;
-    this.#found = new Set(hits.filter(({ by }) => by !== "near").map(({ wwid }) => wwid));
-    if (before.size !== this.#found.size || ![...before].every(this.means)) this.#changed();
+    const isObvious = (hit) => hit.configured && ["name", "wwid"].includes(hit.by) && hit.text.toLowerCase().includes(word);
+    const isSelected = (hit) => [hit.wwid, `wwid/${hit.wwid}`, hit.alias].includes(this.#text);
+    const suggestions = hits.filter((hit) => !(this.#offerAll ? isSelected(hit) : isObvious(hit)));
+    syncChildren(this.list, suggestions.slice(0, MAX_SUGGESTIONS), (hit) => JSON.stringify(hit), (hit) => this.#suggestionItem(hit));
+    text(this.more, suggestions.length > MAX_SUGGESTIONS ? t("search.more", { n: suggestions.length - MAX_SUGGESTIONS }) : "");
+    this.element.hidden = suggestions.length === 0;
+    const before = this.#matches;
+    this.#matches = new Set(hits.filter(({ by }) => by !== "near").map(({ wwid }) => wwid));
+    if (before.size !== this.#matches.size || ![...before].every(this.matchesWwid)) this.#onChange();
   }
 
-  #line({ wwid, alias, configured, by, text: said, nodes }) {
+  #suggestionItem({ wwid, alias, configured, by, text: matchedText, nodes }) {
     const removed = by === "former" && !configured;
     const code = h("code", {}, wwid);
-    const name = alias ?? (removed || by === "near" ? said : t("search.take"));
-    const why = [t(removed ? "search.removed" : `search.by.${by}`, { text: said }), nodes.length > 0 && t("search.on", { nodes: nodes.join(", ") })];
+    const name = alias ?? (removed || by === "near" ? matchedText : t("search.take"));
+    const explanation = [t(removed ? "search.removed" : `search.by.${by}`, { text: matchedText }), nodes.length > 0 && t("search.on", { nodes: nodes.join(", ") })];
     const href = this.#app.address("history", { key: `wwid/${wwid}` });
     return h("li", {},
-      removed && !this.#all ? h("a", { href }, named(name)) : button(named(name), () => this.#take(wwid), { class: "small" }),
-      named(why.filter(Boolean).join(" "), { class: "muted" }), code,
+      removed && !this.#offerAll ? h("a", { href }, isolated(name)) : button(isolated(name), () => this.#select(wwid), { class: "small" }),
+      isolated(explanation.filter(Boolean).join(" "), { class: "muted" }), code,
       copyButton(wwid, code),
       !configured && !removed && h("span", { class: "muted" }, t("multipath.not-configured")));
   }
 
-  /** As if it had been typed. */
-  #take(wwid) {
+  /** Enter a WWID into the field as if the user had typed it. */
+  #select(wwid) {
     this.#input.value = wwid;
     this.#input.focus();
     for (const kind of ["input", "change"]) this.#input.dispatchEvent(new Event(kind));

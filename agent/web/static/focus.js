@@ -1,17 +1,17 @@
-// A button that has done its work is often gone, or was disabled meanwhile. The focus then stays in its place, not at the top of the page.
+// Focus recovery. A button is often removed or disabled after its action. The focus then stays nearby instead of jumping to the top of the page.
 
-const LOOK_MS = 100;
-/** A write and the news of it are over by then; the time in a dialog does not count. */
-const MOST_LOOKS = 100;
+const POLL_MS = 100;
+/** Enough polls for a write and the resulting update to finish. Time spent in a dialog is not counted. */
+const MAX_POLLS = 100;
 
-/** Whether an element is on the page and takes room there. */
+/** Return whether an element is rendered. */
 export const isShown = (element) => Boolean(element?.getClientRects().length);
 
-/** Whether nothing that can be seen has the focus. */
+/** Return whether no visible element has the focus. */
 export const focusIsLost = () => document.activeElement === document.body || !isShown(document.activeElement);
 
-/** Focus what is no control, so that Tab goes on within it and a second Enter does nothing. */
-function rest(element) {
+/** Focus an element that is not a control, so that Tab continues inside it and a second Enter does nothing. */
+function focusContainer(element) {
   if (!element.hasAttribute("tabindex")) {
     element.tabIndex = -1;
     element.addEventListener("blur", () => element.removeAttribute("tabindex"), { once: true });
@@ -19,7 +19,7 @@ function rest(element) {
   element.focus({ preventScroll: true });
 }
 
-/** Watch each button within `root` after it was pressed, until the focus is put elsewhere. Browsers tell no loss of the focus by an event. */
+/** Watch each pressed button in `root` until the user moves the focus. This polls, because browsers fire no event for this loss of focus. */
 export function keepFocus(root) {
   let timer = 0;
   root.addEventListener("pointerdown", () => clearInterval(timer));
@@ -27,16 +27,16 @@ export function keepFocus(root) {
     clearInterval(timer);
     const pressed = event.target.closest("button:not([aria-expanded])");
     if (!pressed) return;
-    const around = event.composedPath().filter((each) => each instanceof Element && root.contains(each));
-    let looks = 0;
+    const ancestors = event.composedPath().filter((target) => target instanceof Element && root.contains(target));
+    let polls = 0;
     timer = setInterval(() => {
       if (document.querySelector("body > dialog")) return;
-      looks += 1;
-      if (looks > MOST_LOOKS) clearInterval(timer);
-      else if (around.includes(document.activeElement) && !focusIsLost()) return;
+      polls += 1;
+      if (polls > MAX_POLLS) clearInterval(timer);
+      else if (ancestors.includes(document.activeElement) && !focusIsLost()) return;
       else if (!focusIsLost()) clearInterval(timer);
       else if (isShown(pressed)) pressed.focus({ preventScroll: true });
-      else rest(around.find(isShown));
-    }, LOOK_MS);
+      else focusContainer(ancestors.find(isShown));
+    }, POLL_MS);
   }, { capture: true });
 }

@@ -1,48 +1,48 @@
-// What the agent tells as it happens: one stream of events, taken up again where it ended, and keyed stores that views follow.
+// Live updates from the agent: one resumable stream of server-sent events, and observable stores that views subscribe to.
 
 import { get, Problem, stream, UNREACHABLE } from "./api.js";
-import { loaders, serially } from "./loaders.js";
+import { createLoader, loaders } from "./loaders.js";
 import { t } from "./strings.js";
 
 const FIRST_RETRY_MS = 250;
-const MOST_RETRY_MS = 3000;
-const SILENCE_MS = 12_000; // the agent says something at least every 5 seconds
-const WATCH_MS = 1000;
+const MAX_RETRY_MS = 3000;
+const SILENCE_MS = 12_000; // the agent sends a heartbeat at least every 5 seconds
+const WATCHDOG_MS = 1000;
 const LIVE = "live", CONNECTING = "connecting", STALE = "stale", LOGGED_OUT = "logged-out";
 
-/** Listeners by name. */
+/** A minimal event emitter. */
 export class Emitter {
   #listeners = new Map();
 
-  /** Call `listener` whenever `name` happens; what is returned ends that. */
+  /** Call `listener` for every `name` event. Return a function that unsubscribes it. */
   on(name, listener) {
-    const all = this.#listeners.get(name) ?? new Set();
-    this.#listeners.set(name, all.add(listener));
-    return () => all.delete(listener);
+    const listeners = this.#listeners.get(name) ?? new Set();
+    this.#listeners.set(name, listeners.add(listener));
+    return () => listeners.delete(listener);
   }
 
-  /** Tell all of them: what one of them cannot do keeps nothing from the others, nor from who tells. */
+  /** Call all listeners. An exception in one listener is reported, and affects neither the other listeners nor the caller. */
   emit(name, value) {
     for (const listener of [...(this.#listeners.get(name) ?? [])]) {
       try {
         listener(value);
-      } catch (fault) {
-        reportError(fault);
+      } catch (error) {
+        reportError(error);
       }
     }
   }
 }
 
-/** Splits a stream of server-sent events (HTML standard, 9.2.6) into `{event, id, data}`; comments are `null`. */
+/** Incremental parser for server-sent events (HTML standard, 9.2.6). Yields `{event, id, data}` for an event and `null` for a comment. */
 export class EventParser {
-  #rest = "";
+  #partialLine = "";
   #event = "";
   #data = [];
   #id;
 
   *feed(chunk) {
-    const lines = (this.#rest + chunk).split("\n");
-    this.#rest = lines.pop();
+    const lines = (this.#partialLine + chunk).split("\n");
+    this.#partialLine = lines.pop();
     for (const raw of lines) {
       const line = raw.endsWith("\r") ? raw.slice(0, -1) : raw;
       if (line === "") {
@@ -64,139 +64,141 @@ export class EventParser {
   }
 }
 
-/** One of them is never set back, the other one goes on while the computer sleeps. */
+/** Read both clocks: the monotonic clock never jumps back, and the wall clock keeps running while the computer sleeps. */
 const bothClocks = () => [performance.now(), Date.now()];
-/** Why a stream ends that nobody needs while nobody sees the page. */
-const UNSEEN = new Error("nobody sees the page");
+/** The abort reason for a stream that is closed because the page is hidden. */
+const PAGE_HIDDEN = new Error("the page is hidden");
 
 /**
- * The one stream of the page, and whether what the page shows is what the agent says now. Emits `event` with each event of the agent, the
- * event's kind with it, `matrix` with the matrix's version, `gap` when events were missed, `state` when the page is as current as it was no
- * more, and `resumed` when the connection is back: then whatever a view holds may be old. A page that nobody sees gives its connection to
- * those that are seen, for a browser has six for each address.
+ * The page's single event stream. It also tracks whether the displayed data is current.
+ *
+ * Each agent event is emitted under its kind and as `event`. `matrix` carries the matrix version. `gap` means that events were missed.
+ * `state` means that the freshness of the page changed. `resumed` means that the connection is back, so any data in a view may be stale.
+ *
+ * A hidden page closes its stream to leave the connection to visible pages, because a browser allows only six per origin.
  */
-export class Live extends Emitter {
+export class LiveConnection extends Emitter {
   cursor = null;
-  /** Why there is no connection. */
-  fault = null;
-  /** The loaders that are behind while there is a connection: `{since, fault}`. */
-  behind = [];
-  /** The version of the matrix that was told last, null if none was. */
+  /** The error that ended the last connection. */
+  error = null;
+  /** The loaders that are lagging although the stream is connected, as `{since, error}`. */
+  lagging = [];
+  /** The last matrix version that the agent announced, or null. */
   matrixVersion = null;
   #connection = CONNECTING;
-  #heardAt = null;
-  #quietFrom = bothClocks();
+  #lastDataAt = null;
+  #silentSince = bothClocks();
   #lostAt = null;
-  #told = "";
+  #lastEmittedState = "";
   #controller = null;
   #wake = null;
-  #missed = true;
+  #missedEvents = true;
 
-  /** `live`, `connecting`, `stale` (also if something of what is shown could not be read) or `logged-out`. */
+  /** One of `live`, `connecting`, `stale` and `logged-out`. `stale` also applies if some displayed data could not be loaded. */
   get state() {
-    return this.#connection === LIVE && this.behind.length ? STALE : this.#connection;
+    return this.#connection === LIVE && this.lagging.length ? STALE : this.#connection;
   }
 
-  /** Whether the agent can be asked, however much of what is shown is behind. */
+  /** Whether the agent is reachable, even if some loaders are lagging. */
   get connected() {
     return this.#connection === LIVE;
   }
 
-  /** When what is shown was last known to be current, null while it is or if it never was. */
+  /** When the displayed data was last known to be current. null if it is current or was never loaded. */
   get since() {
     if (this.#connection !== LIVE) return this.#lostAt;
-    return this.behind.map(({ since }) => since).filter((since) => since !== null).sort((a, b) => a - b)[0] ?? null;
+    return this.lagging.map(({ since }) => since).filter((since) => since !== null).sort((a, b) => a - b)[0] ?? null;
   }
 
   start() {
-    loaders.resting = () => document.hidden || (this.#connection !== LIVE && [0, 401].includes(this.fault?.status));
-    loaders.changed = () => this.#tell();
+    loaders.isPaused = () => document.hidden || (this.#connection !== LIVE && [0, 401].includes(this.error?.status));
+    loaders.changed = () => this.#emitState();
     this.#run();
-    setInterval(() => this.#watch(), WATCH_MS);
-    document.addEventListener("visibilitychange", () => this.#look());
+    setInterval(() => this.#checkSilence(), WATCHDOG_MS);
+    document.addEventListener("visibilitychange", () => this.#onVisibilityChange());
     addEventListener("online", () => this.retry());
     addEventListener("pathmesh:no-session", ({ detail }) => this.#controller?.abort(detail));
   }
 
-  /** Try again now. */
+  /** Reconnect now instead of waiting for the next retry. */
   retry() {
     this.#wake?.();
   }
 
-  #look() {
+  #onVisibilityChange() {
     if (document.hidden) {
-      this.#controller?.abort(UNSEEN);
+      this.#controller?.abort(PAGE_HIDDEN);
       return;
     }
-    // What is shown is from when the page was hidden.
-    if (this.#connection === LIVE) this.#become(CONNECTING);
+    // The displayed data dates from when the page was hidden.
+    if (this.#connection === LIVE) this.#setConnection(CONNECTING);
     this.retry();
   }
 
-  /** A stream that says nothing for so long is none. */
-  #watch() {
-    if (bothClocks().some((now, index) => now - this.#quietFrom[index] > SILENCE_MS)) {
+  /** Abort a stream that has been silent for longer than `SILENCE_MS`. */
+  #checkSilence() {
+    if (bothClocks().some((now, index) => now - this.#silentSince[index] > SILENCE_MS)) {
       this.#controller?.abort(new Problem(0, { code: UNREACHABLE, detail: t("api.silent") }));
     }
-    this.#tell();
+    this.#emitState();
   }
 
   async #run() {
-    let wait = FIRST_RETRY_MS;
+    let delayMs = FIRST_RETRY_MS;
     for (;;) {
       if (document.hidden) {
         await this.#pause(null);
         continue;
       }
-      let fault = null;
+      let error = null;
       try {
-        await this.#follow(() => {
-          wait = FIRST_RETRY_MS;
+        await this.#readStream(() => {
+          delayMs = FIRST_RETRY_MS;
         });
       } catch (thrown) {
-        fault = thrown;
+        error = thrown;
       }
-      if (this.cursor === null) this.#missed = true;
-      if (document.hidden || fault === UNSEEN) continue;
-      if (fault === null) {
-        this.#become(CONNECTING);
-        await this.#pause(wait); // an agent that stops ends its streams, and one that ends each at once is not to be asked without a pause
+      if (this.cursor === null) this.#missedEvents = true;
+      if (document.hidden || error === PAGE_HIDDEN) continue;
+      if (error === null) {
+        this.#setConnection(CONNECTING);
+        await this.#pause(delayMs); // a stopping agent closes its streams, and reconnecting without a pause could become a busy loop
         continue;
       }
-      this.fault = fault;
-      this.#missed = true;
-      this.#become(fault.status === 401 ? LOGGED_OUT : STALE);
-      await this.#pause(wait);
-      wait = Math.min(2 * wait, MOST_RETRY_MS);
+      this.error = error;
+      this.#missedEvents = true;
+      this.#setConnection(error.status === 401 ? LOGGED_OUT : STALE);
+      await this.#pause(delayMs);
+      delayMs = Math.min(2 * delayMs, MAX_RETRY_MS);
     }
   }
 
-  async #follow(connected) {
+  async #readStream(onConnected) {
     const controller = (this.#controller = new AbortController());
     const headers = this.cursor === null ? {} : { "Last-Event-ID": this.cursor };
-    this.#quietFrom = bothClocks();
+    this.#silentSince = bothClocks();
     try {
       const reader = (await stream("/v1/events?matrix=true", { headers, signal: controller.signal })).getReader();
       const decoder = new TextDecoder();
       const parser = new EventParser();
-      connected();
+      onConnected();
       for (;;) {
         const { value, done } = await reader.read();
         if (done) return;
-        this.#heardAt = new Date();
-        this.#quietFrom = bothClocks();
-        this.#become(LIVE);
-        for (const event of parser.feed(decoder.decode(value, { stream: true }))) if (event !== null) this.#take(event);
+        this.#lastDataAt = new Date();
+        this.#silentSince = bothClocks();
+        this.#setConnection(LIVE);
+        for (const event of parser.feed(decoder.decode(value, { stream: true }))) if (event !== null) this.#dispatch(event);
       }
-    } catch (fault) {
+    } catch (error) {
       if (controller.signal.aborted) throw controller.signal.reason;
-      throw fault instanceof Problem ? fault : new Problem(0, { code: UNREACHABLE, detail: t("api.unreachable") });
+      throw error instanceof Problem ? error : new Problem(0, { code: UNREACHABLE, detail: t("api.unreachable") });
     } finally {
       this.#controller = null;
     }
   }
 
-  #take({ event, id, data }) {
+  #dispatch({ event, id, data }) {
     let body;
     try {
       body = JSON.parse(data);
@@ -209,25 +211,25 @@ export class Live extends Emitter {
     if (event !== "matrix" && event !== "gap") this.emit("event", body);
   }
 
-  #become(connection) {
+  #setConnection(connection) {
     const before = this.#connection;
     this.#connection = connection;
-    if (connection === LIVE) this.#lostAt = this.fault = null;
-    else if (connection !== CONNECTING || this.#heardAt !== null) this.#lostAt ??= this.#heardAt ?? new Date();
-    this.#tell();
+    if (connection === LIVE) this.#lostAt = this.error = null;
+    else if (connection !== CONNECTING || this.#lastDataAt !== null) this.#lostAt ??= this.#lastDataAt ?? new Date();
+    this.#emitState();
     if (connection !== LIVE) return;
-    if (this.#missed) {
-      this.#missed = false;
+    if (this.#missedEvents) {
+      this.#missedEvents = false;
       this.emit("resumed");
     }
     if (before !== LIVE) loaders.retry();
   }
 
-  #tell() {
-    this.behind = this.#connection === LIVE ? loaders.behind() : [];
-    const now = JSON.stringify([this.state, this.fault?.message, this.behind.map(({ since, fault }) => [since, fault.path, fault.message])]);
-    if (now === this.#told) return;
-    this.#told = now;
+  #emitState() {
+    this.lagging = this.#connection === LIVE ? loaders.lagging() : [];
+    const fingerprint = JSON.stringify([this.state, this.error?.message, this.lagging.map(({ since, error }) => [since, error.path, error.message])]);
+    if (fingerprint === this.#lastEmittedState) return;
+    this.#lastEmittedState = fingerprint;
     this.emit("state", this.state);
   }
 
@@ -239,12 +241,12 @@ export class Live extends Emitter {
   }
 }
 
-/** Values by key. `changed` is emitted once a frame at most, with the keys that came, changed or went, or null for all. */
+/** An observable map. Emits `changed` at most once per frame, with the keys that were added, updated or deleted, or null for all keys. */
 export class Store extends Emitter {
   #values = new Map();
-  #changed = new Set();
-  #all = false;
-  #asked = false;
+  #changedKeys = new Set();
+  #allChanged = false;
+  #flushScheduled = false;
 
   get size() {
     return this.#values.size;
@@ -264,55 +266,58 @@ export class Store extends Emitter {
 
   set(key, value) {
     this.#values.set(key, value);
-    this.#note(key);
+    this.#markChanged(key);
   }
 
   delete(key) {
-    if (this.#values.delete(key)) this.#note(key);
+    if (this.#values.delete(key)) this.#markChanged(key);
   }
 
-  /** Hold exactly these. */
+  /** Replace all entries. */
   replace(entries) {
     this.#values = new Map(entries);
-    this.#all = true;
-    this.#ask();
+    this.#allChanged = true;
+    this.#scheduleFlush();
   }
 
-  #note(key) {
-    this.#changed.add(key);
-    this.#ask();
+  #markChanged(key) {
+    this.#changedKeys.add(key);
+    this.#scheduleFlush();
   }
 
-  #ask() {
-    if (this.#asked) return;
-    this.#asked = true;
-    // A page in the background has no frames, and must not gather changes for ever.
-    if (document.hidden) setTimeout(() => this.#tell());
-    else requestAnimationFrame(() => this.#tell());
+  #scheduleFlush() {
+    if (this.#flushScheduled) return;
+    this.#flushScheduled = true;
+    // A hidden page gets no animation frames, and changes must not accumulate indefinitely.
+    if (document.hidden) setTimeout(() => this.#flush());
+    else requestAnimationFrame(() => this.#flush());
   }
 
-  #tell() {
-    const changed = this.#all ? null : this.#changed;
-    this.#changed = new Set();
-    this.#all = false;
-    this.#asked = false;
+  #flush() {
+    const changed = this.#allChanged ? null : this.#changedKeys;
+    this.#changedKeys = new Set();
+    this.#allChanged = false;
+    this.#flushScheduled = false;
     this.emit("changed", changed);
   }
 }
 
-/** A document of the agent that is read anew whenever one of these kinds of events comes, or the connection was lost: `{value, ask}`. */
-export class Document extends Emitter {
+/**
+ * An API resource that is reloaded on the given kinds of events and after a lost connection. `value` is the last response, and `reload()`
+ * fetches it again.
+ */
+export class LiveResource extends Emitter {
   value = null;
 
   constructor(live, path, kinds) {
     super();
-    this.ask = serially(
+    this.reload = createLoader(
       async () => {
         this.value = await get(path);
         this.emit("changed", this.value);
       },
-      (fault) => this.emit("failed", fault),
+      (error) => this.emit("failed", error),
     );
-    for (const kind of [...kinds, "resumed", "gap"]) live.on(kind, this.ask);
+    for (const kind of [...kinds, "resumed", "gap"]) live.on(kind, this.reload);
   }
 }

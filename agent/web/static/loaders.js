@@ -1,93 +1,98 @@
-// Reading, one at a time and until it succeeds: whatever a view holds of the agent comes through a loader, and the page knows which are behind.
+// Loaders: serialized reads from the agent that are retried until they succeed.
+//
+// Views get their data through loaders, so the page knows which data is out of date.
 
-import { noting, Problem } from "./api.js";
+import { Problem, traceRequest } from "./api.js";
 import { t } from "./strings.js";
 
 const FIRST_RETRY_MS = 500;
-const MOST_RETRY_MS = 5000;
-/** What a loader may need for a second try before the page says that what it shows may be old. */
+const MAX_RETRY_MS = 5000;
+/** How long a loader may keep failing before the page warns that its data may be stale. */
 const GRACE_MS = 2000;
-/** And what a single try may take before it says so, though it may still succeed. */
-const READING_MS = 3000;
-/** Of all that the client is to blame for, what asking again may change: there is a session again, or the agent has time. */
-const PASSING = new Set([401, 408, 429]);
+/** How long a single attempt may take before the page shows that warning, although the attempt may still succeed. */
+const SLOW_LOAD_MS = 3000;
+/** Client errors that a retry can fix: the user may log in again, or the agent may be less busy. */
+const TRANSIENT_STATUSES = new Set([401, 408, 429]);
 
-/** Whether it is an answer about what was asked for, which asking again would not change. */
-const isRefusal = ({ status }) => status >= 400 && status < 500 && !PASSING.has(status);
+/** Return whether the agent rejected the request itself, so that a retry would not help. */
+const isRejection = ({ status }) => status >= 400 && status < 500 && !TRANSIENT_STATUSES.has(status);
 
-/** The loaders that read now, those whose last read failed, and what the page wants to know of them. */
-class Loaders {
+/** Registry of the loaders that are running or whose last attempt failed. */
+class LoaderRegistry {
   #failing = new Set();
   #running = new Set();
-  /** Called when one is behind no more. */
+  /** Called when a loader is no longer lagging. */
   changed = () => {};
-  /** Called with what a loader was refused once it reads again. */
+  /** Called with a loader's earlier rejection when that rejection no longer applies. */
   recovered = () => {};
-  /** Whether there is no sense in asking now: nobody sees the page, or it has no agent or no session. */
-  resting = () => document.hidden;
+  /** Whether retries are pointless for now: the page is hidden, the agent is unreachable, or there is no session. */
+  isPaused = () => document.hidden;
 
-  /** Whether something is being read. */
+  /** Whether any loader is running. */
   get busy() {
     return this.#running.size > 0;
   }
 
-  /** Those that are behind: `{since, fault}`, `since` when they read last, null for never; `fault` has a `message`, a `hint` and a `path`. */
-  behind() {
+  /**
+   * Return `{since, error}` for each lagging loader. `since` is the time of its last success, or null. `error` has a `message`, a `hint`
+   * and a `path`.
+   */
+  lagging() {
     const now = Date.now();
-    const failing = [...this.#failing].filter(({ failingFrom }) => now - failingFrom >= GRACE_MS);
-    const reading = [...this.#running].filter((loader) => !this.#failing.has(loader) && now - loader.begun >= READING_MS);
-    return [...failing, ...reading].filter((loader) => loader.wanted())
-      .map(({ readAt, fault, path }) => ({ since: readAt, fault: fault ?? { message: t("stale.reading"), hint: "", path } }));
+    const failing = [...this.#failing].filter(({ failingSince }) => now - failingSince >= GRACE_MS);
+    const slow = [...this.#running].filter((loader) => !this.#failing.has(loader) && now - loader.startedAt >= SLOW_LOAD_MS);
+    return [...failing, ...slow].filter((loader) => loader.isNeeded())
+      .map(({ readAt, error, path }) => ({ since: readAt, error: error ?? { message: t("stale.reading"), hint: "", path } }));
   }
 
-  /** Try again now. */
+  /** Retry the failing loaders now. */
   retry() {
-    for (const loader of this.#failing) if (!this.#running.has(loader) && loader.wanted()) loader.ask();
+    for (const loader of this.#failing) if (!this.#running.has(loader) && loader.isNeeded()) loader.reload();
   }
 
-  runs(loader, now) {
-    if (now) this.#running.add(loader);
+  setRunning(loader, running) {
+    if (running) this.#running.add(loader);
     else this.#running.delete(loader);
   }
 
-  fails(loader, now) {
-    if (now) this.#failing.add(loader);
+  setFailing(loader, failing) {
+    if (failing) this.#failing.add(loader);
     else if (this.#failing.delete(loader)) this.changed();
   }
 }
 
-export const loaders = new Loaders();
+export const loaders = new LoaderRegistry();
 
 class Loader {
-  wanted;
-  /** Why what was wanted is not there, while it is not: a problem, or what is like one. */
-  fault = null;
-  /** When the first of the tries began that failed, while they do. */
-  failingFrom = 0;
-  /** When the last try began. */
-  begun = 0;
+  isNeeded;
+  /** The current failure, if any: a Problem, or an object of the same shape. */
+  error = null;
+  /** When the first attempt in the current series of failures started. */
+  failingSince = 0;
+  /** When the last attempt started. */
+  startedAt = 0;
   readAt = null;
-  /** What is read, as far as that is known. */
+  /** The requested path, if known. */
   path = "";
   #load;
-  #refused;
-  #refusal = null;
-  /** The fault of the page that was reported: it comes with each try. */
+  #onRejected;
+  #rejection = null;
+  /** The last exception from the page's own code. It recurs on every attempt but is reported only once. */
   #reported = null;
   #running = null;
-  #again = false;
+  #rerun = false;
   #timer = 0;
-  #wait = FIRST_RETRY_MS;
+  #delayMs = FIRST_RETRY_MS;
 
-  constructor(load, refused, wanted) {
+  constructor(load, onRejected, isNeeded) {
     this.#load = load;
-    this.#refused = refused;
-    this.wanted = wanted;
+    this.#onRejected = onRejected;
+    this.isNeeded = isNeeded;
   }
 
-  ask() {
+  reload() {
     if (this.#running) {
-      this.#again = true;
+      this.#rerun = true;
       return this.#running;
     }
     this.#running = this.#run();
@@ -97,97 +102,99 @@ class Loader {
   async #run() {
     try {
       do {
-        this.#again = false;
-        await this.#try();
-      } while (this.#again);
+        this.#rerun = false;
+        await this.#attempt();
+      } while (this.#rerun);
     } finally {
       this.#running = null;
     }
   }
 
-  async #try() {
+  async #attempt() {
     clearTimeout(this.#timer);
-    this.begun = Date.now();
-    loaders.runs(this, true);
-    let fault = null;
+    this.startedAt = Date.now();
+    loaders.setRunning(this, true);
+    let error = null;
     try {
-      const { given, path } = noting(this.#load);
+      const { result, path } = traceRequest(this.#load);
       if (path) this.path = path;
-      await given;
+      await result;
       this.readAt = new Date();
     } catch (thrown) {
-      fault = thrown;
+      error = thrown;
     }
-    loaders.runs(this, false);
-    if (fault === null || (fault instanceof Problem && isRefusal(fault))) this.#answered(fault);
-    else this.#failed(fault);
-    if (Date.now() - this.begun >= READING_MS) loaders.changed();
+    loaders.setRunning(this, false);
+    if (error === null || (error instanceof Problem && isRejection(error))) this.#handleResponse(error);
+    else this.#handleFailure(error);
+    if (Date.now() - this.startedAt >= SLOW_LOAD_MS) loaders.changed();
   }
 
-  /** There was no answer, or one with which the page could not do what it should: what is shown is from before. */
-  #failed(fault) {
-    if (this.fault === null) this.failingFrom = this.begun;
-    if (fault instanceof Problem) {
-      this.fault = fault;
+  /** Handle a missing response, or an exception while processing one. The displayed data is now stale. */
+  #handleFailure(error) {
+    if (this.error === null) this.failingSince = this.startedAt;
+    if (error instanceof Problem) {
+      this.error = error;
     } else {
-      if (String(fault) !== this.#reported) reportError(fault);
-      this.#reported = String(fault);
-      this.fault = { message: t("stale.fault"), hint: t("stale.fault-hint"), path: this.path };
-      this.#wait = MOST_RETRY_MS;
+      if (String(error) !== this.#reported) reportError(error);
+      this.#reported = String(error);
+      this.error = { message: t("stale.fault"), hint: t("stale.fault-hint"), path: this.path };
+      this.#delayMs = MAX_RETRY_MS;
     }
-    loaders.fails(this, true);
-    this.#later();
+    loaders.setFailing(this, true);
+    this.#scheduleRetry();
   }
 
-  /** There was an answer, if not what was wanted. */
-  #answered(refusal) {
-    this.#forget();
-    if (this.#refusal !== null && this.#refusal.message !== refusal?.message) loaders.recovered(this.#refusal);
-    this.#refusal = refusal;
-    if (refusal === null) return;
+  /** Handle a definite response: a success (null) or a rejection. */
+  #handleResponse(rejection) {
+    this.#clearFailure();
+    if (this.#rejection !== null && this.#rejection.message !== rejection?.message) loaders.recovered(this.#rejection);
+    this.#rejection = rejection;
+    if (rejection === null) return;
     try {
-      this.#refused(refusal);
+      this.#onRejected(rejection);
     } catch (unexpected) {
       reportError(unexpected);
     }
   }
 
-  #later() {
+  #scheduleRetry() {
     this.#timer = setTimeout(() => {
-      if (!this.wanted()) this.#forget();
-      else if (loaders.resting()) this.#later();
-      else this.ask();
-    }, this.#wait);
-    this.#wait = Math.min(2 * this.#wait, MOST_RETRY_MS);
+      if (!this.isNeeded()) this.#clearFailure();
+      else if (loaders.isPaused()) this.#scheduleRetry();
+      else this.reload();
+    }, this.#delayMs);
+    this.#delayMs = Math.min(2 * this.#delayMs, MAX_RETRY_MS);
   }
 
-  #forget() {
-    this.fault = null;
+  #clearFailure() {
+    this.error = null;
     this.#reported = null;
-    this.#wait = FIRST_RETRY_MS;
-    loaders.fails(this, false);
+    this.#delayMs = FIRST_RETRY_MS;
+    loaders.setFailing(this, false);
   }
 }
 
 /**
- * Calls `load` one at a time: asked again while it runs, it runs once more afterwards. What fails for want of an answer is tried again until
- * it succeeds, as long as it is `wanted`, and so is what the page itself fails at; that it is behind, or takes long, the page tells. What the
- * agent refuses is given to `refused`.
+ * Return a function that runs `load`, never concurrently. A call during a run schedules one more run.
+ *
+ * If the agent does not respond or `load` throws an exception of its own, `load` is retried with exponential backoff for as long as
+ * `isNeeded()` is true. The page shows a warning while a loader is failing or slow. A request that the agent rejects is passed to
+ * `onRejected`.
  */
-export function serially(load, refused = () => {}, wanted = () => true) {
-  const loader = new Loader(load, refused, wanted);
-  return () => loader.ask();
+export function createLoader(load, onRejected = () => {}, isNeeded = () => true) {
+  const loader = new Loader(load, onRejected, isNeeded);
+  return () => loader.reload();
 }
 
-/** Calls `ask` when it is called, but leaves so much time between two calls; whoever calls meanwhile is served by the next. */
-export function paced(ask, milliseconds) {
-  let last = -Infinity;
+/** Return a throttled version of `callback` that runs at most once per interval. Calls within an interval are merged into the next run. */
+export function throttle(callback, milliseconds) {
+  let lastRunAt = -Infinity;
   let timer = 0;
-  return function soon() {
+  return function throttled() {
     clearTimeout(timer);
     timer = setTimeout(() => {
-      last = performance.now();
-      ask();
-    }, Math.max(0, last + milliseconds - performance.now()));
+      lastRunAt = performance.now();
+      callback();
+    }, Math.max(0, lastRunAt + milliseconds - performance.now()));
   };
 }

@@ -1,46 +1,47 @@
-// Trades the secret in the address for a session. The part after "#" never leaves the browser by itself: no server logs it, and what looks
-// at links in advance does not use them up. If it begins with "/" it is no secret but a place of the page, which somebody without a session
-// wanted to go to, and goes to once there is one.
+// The login page, which exchanges the secret in the URL fragment for a session.
+//
+// Browsers do not send the fragment, so no server logs the secret and link previews do not consume it. A fragment that starts with "/" is
+// not a secret. It is the route that the user tried to open without a session, and it is opened after login.
 
 import { get, logIn, Problem } from "./api.js";
 import { text } from "./dom.js";
 import { localize, t } from "./strings.js";
 
-const what = document.getElementById("what");
-const how = document.getElementById("how");
+const statusLine = document.getElementById("what");
+const instructions = document.getElementById("how");
 const command = document.getElementById("command");
-let place = "";
+let returnRoute = "";
 
-function ask(message) {
-  text(what, message);
-  text(how, t("login.how"));
+function showInstructions(message) {
+  text(statusLine, message);
+  text(instructions, t("login.how"));
   command.hidden = false;
 }
 
-/** To the page: it is at "/", whatever the address says besides. */
-const go = () => location.replace(`/${place}`);
+/** Open the main page. It is always at "/", whatever else the URL contains. */
+const openMainPage = () => location.replace(`/${returnRoute}`);
 
-/** By the link in the address; without one, by the session that there is. */
-async function enter() {
-  const asked = location.hash.slice(1);
-  if (asked.startsWith("/")) place = `#${asked}`;
-  const link = asked.startsWith("/") ? "" : asked;
+/** Log in with the secret in the URL. Without a secret, use the existing session. */
+async function tryLogin() {
+  const fragment = location.hash.slice(1);
+  if (fragment.startsWith("/")) returnRoute = `#${fragment}`;
+  const link = fragment.startsWith("/") ? "" : fragment;
   if (link) {
-    history.replaceState(null, "", location.pathname + place);
-    text(what, t("login.working"));
+    history.replaceState(null, "", location.pathname + returnRoute);
+    text(statusLine, t("login.working"));
   }
   try {
     await (link ? logIn(link) : get("/v1/whoami"));
-    go();
-  } catch (fault) {
-    if (fault instanceof Problem && fault.code.startsWith("link-")) ask(t(`login.${fault.code}`));
-    else ask(fault.status === 401 ? t("login.needed") : fault.message);
+    openMainPage();
+  } catch (error) {
+    if (error instanceof Problem && error.code.startsWith("link-")) showInstructions(t(`login.${error.code}`));
+    else showInstructions(error.status === 401 ? t("login.needed") : error.message);
   }
 }
 
 localize(document);
-// A new link that is put into the address of this page loads nothing anew.
-addEventListener("hashchange", () => location.hash && enter());
-// Another tab may have logged this browser in meanwhile.
-document.addEventListener("visibilitychange", () => document.hidden || get("/v1/whoami").then(go, () => {}));
-await enter();
+// Pasting a new link into this tab changes only the fragment and does not reload the page.
+addEventListener("hashchange", () => location.hash && tryLogin());
+// The user may have logged in from another tab.
+document.addEventListener("visibilitychange", () => document.hidden || get("/v1/whoami").then(openMainPage, () => {}));
+await tryLogin();

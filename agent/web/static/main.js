@@ -1,56 +1,56 @@
-// The shell: which panel is shown by the address, the one stream of events, and whether what is shown is old.
+// The application shell: routes the URL fragment to a panel, owns the event stream, and warns when the displayed data is stale.
 
 import { logOut, Problem, UNREACHABLE } from "./api.js";
-import { attr, button, dialog, fill, h, text, visible } from "./dom.js";
+import { attr, button, dialog, escapeInvisible, fill, h, text } from "./dom.js";
 import { keepFocus } from "./focus.js";
-import { Document, Live } from "./live.js";
+import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
-import { notice, said, takeBack } from "./notices.js";
-import { detailModule, FIRST, panelModule, PANELS, preload } from "./panels.js";
-import { localize, t, time } from "./strings.js";
-import { countInTab, nameTab } from "./tab.js";
+import { dismissErrors, formatError, notice } from "./notices.js";
+import { DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
+import { formatTime, localize, t } from "./strings.js";
+import { setTabTitle, startTabCounter } from "./tab.js";
 
-/** The panel that shows what the agent has at this place below `/v1/`. */
-const PLACES = {
+/** The panel that displays each API resource, by the first path segment after `/v1/`. */
+const PANEL_BY_RESOURCE = {
   matrix: "multipath", luns: "multipath", config: "configuration", overrides: "configuration", options: "configuration", storages: "configuration",
   render: "configuration", conflicts: "conflicts", history: "history", rollout: "history", nodes: "nodes", members: "nodes", cluster: "nodes", events: "events",
 };
-/** What is soon over needs no banner. */
-const CONNECTING_MS = 1000;
+/** How long reconnecting may take before the banner appears. */
+const BANNER_DELAY_MS = 1000;
 
-const live = new Live();
+const live = new LiveConnection();
 
-/** What panels get. */
+/** The context that is passed to every panel. */
 const app = {
   live,
   /** `{user, may_write, node, cluster, version}` */
   me: null,
-  /** What `me` is read from. */
-  self: new Document(live, "/v1/whoami", []),
-  /** `/v1/nodes`: renewed when a node, its apply or its membership changes. */
-  nodes: new Document(live, "/v1/nodes", ["node", "apply", "cells", "member-joined", "member-left", "member-retired", "edit", "late-edit"]),
-  /** `/v1/conflicts`: renewed when one opens, ends, or has other values. */
-  conflicts: new Document(live, "/v1/conflicts", ["conflict-opened", "conflict-resolved", "edit", "late-edit", "snapshot-taken"]),
-  /** What a panel's link in the navigation bears beside its name, and what that means; "" for nothing. */
+  /** The resource that provides `me`. */
+  self: new LiveResource(live, "/v1/whoami", []),
+  /** `/v1/nodes`, reloaded when a node's status, apply state or membership changes. */
+  nodes: new LiveResource(live, "/v1/nodes", ["node", "apply", "cells", "member-joined", "member-left", "member-retired", "edit", "late-edit"]),
+  /** `/v1/conflicts`, reloaded when a conflict is opened, resolved or changed. */
+  conflicts: new LiveResource(live, "/v1/conflicts", ["conflict-opened", "conflict-resolved", "edit", "late-edit", "snapshot-taken"]),
+  /** Set the badge on a panel's navigation link, with a description for screen readers. "" removes the badge. */
   badge,
-  /** The parameters of the panel that is shown. */
-  parameters: () => parsed().parameters,
-  /** Go to a panel. */
+  /** Return the URL parameters of the current panel. */
+  parameters: () => parseRoute().parameters,
+  /** Navigate to a panel. */
   go(panel, parameters = {}) {
     location.hash = address(panel, parameters);
   },
-  /** Change the parameters of the panel that is shown, without a new entry in the browser's history. */
+  /** Replace the URL parameters of the current panel without adding a history entry. */
   setParameters(parameters) {
-    history.replaceState(history.state, "", address(parsed().panel, parameters));
+    history.replaceState(history.state, "", address(parseRoute().panel, parameters));
   },
   address,
   detailModule,
-  /** Tell something for a few seconds. */
+  /** Show a notice for a few seconds. */
   notice,
-  /** Tell a fault. One of the page itself is for its makers; one of the session is told as long as there is none. */
-  failed(fault) {
-    if (!(fault instanceof Problem)) reportError(fault);
-    else if (fault.status !== 401) notice(said(fault), { fault });
+  /** Show an API error. Bugs in the page go to the console instead, and the banner already reports a missing session. */
+  showError(error) {
+    if (!(error instanceof Problem)) reportError(error);
+    else if (error.status !== 401) notice(formatError(error), { error });
   },
 };
 
@@ -59,9 +59,9 @@ function address(panel, parameters = {}) {
   return `#/${panel}${query.size ? `?${query}` : ""}`;
 }
 
-function parsed() {
+function parseRoute() {
   const [path, query = ""] = location.hash.replace(/^#\/?/, "").split("?", 2);
-  return { panel: Object.hasOwn(PANELS, path) ? path : FIRST, parameters: Object.fromEntries(new URLSearchParams(query)) };
+  return { panel: Object.hasOwn(PANELS, path) ? path : DEFAULT_PANEL, parameters: Object.fromEntries(new URLSearchParams(query)) };
 }
 
 // -- panels ------------------------------------------------------------------------------------------------------------
@@ -69,7 +69,7 @@ function parsed() {
 const main = document.getElementById("main");
 const links = new Map();
 const mounted = new Map();
-let shown = null;
+let currentPanel = null;
 
 function buildNavigation() {
   const list = h("ul");
@@ -81,41 +81,41 @@ function buildNavigation() {
   document.getElementById("nav").append(list);
 }
 
-function badge(panel, shown, meaning = "") {
+function badge(panel, label, description = "") {
   const link = links.get(panel);
   let element = link.querySelector(".nav-badge");
-  if (!shown) {
+  if (!label) {
     element?.remove();
     return;
   }
   if (!element) link.append((element = h("span", { class: "nav-badge" }, h("span", { "aria-hidden": "true" }), h("span", { class: "visually-hidden" }))));
-  text(element.firstElementChild, shown);
-  text(element.lastElementChild, `, ${meaning}`);
+  text(element.firstElementChild, label);
+  text(element.lastElementChild, `, ${description}`);
 }
 
-/** The panels that hold what somebody typed and did not save; such a panel's view says so by `unsaved()`. */
-const unsaved = () => [...mounted].filter(([, { view }]) => view?.unsaved?.()).map(([name]) => name);
+/** Return the names of the panels that have unsaved input, according to their `unsaved()` method. */
+const unsavedPanels = () => [...mounted].filter(([, { view }]) => view?.unsaved?.()).map(([name]) => name);
 
-/** Make a panel. If that fails its place says so, until it succeeds. */
+/** Load and mount a panel. On failure, the panel shows an error until a retry succeeds. */
 async function mount(name, panel) {
   let module;
   try {
     module = await panelModule(name);
   } catch {
-    tellFailed(name, panel);
+    showLoadFailure(name, panel);
     return;
   }
   panel.section.replaceChildren();
   try {
     panel.view = module.mount(panel.section, app);
-  } catch (fault) {
-    reportError(fault);
-    tellFailed(name, panel);
+  } catch (error) {
+    reportError(error);
+    showLoadFailure(name, panel);
   }
 }
 
-/** Of a module that could not be had a browser may remember that for as long as the page is open, also of those that it needs in turn. */
-function tellFailed(name, panel) {
+/** Show that a panel failed to load. A browser may cache a failed import or dependency until the page is reloaded, so offer that too. */
+function showLoadFailure(name, panel) {
   panel.failures += 1;
   const reload = panel.failures > 1 && button(t("shell.reload"), () => location.reload());
   fill(panel.section, h("div", { class: "panel-head" }, h("h1", {}, t(`nav.${name}`))),
@@ -123,81 +123,81 @@ function tellFailed(name, panel) {
 }
 
 async function route() {
-  const { panel: name } = parsed();
-  for (const [each, link] of links) attr(link, "aria-current", each === name ? "page" : null);
-  nameTab(`${t(`nav.${name}`)} · ${app.me?.cluster ? visible(app.me.cluster) : "Pathmesh"}`);
-  const moved = shown !== name;
-  if (moved && shown !== null) {
-    const before = mounted.get(shown);
+  const { panel: name } = parseRoute();
+  for (const [linkName, link] of links) attr(link, "aria-current", linkName === name ? "page" : null);
+  setTabTitle(`${t(`nav.${name}`)} · ${app.me?.cluster ? escapeInvisible(app.me.cluster) : "Pathmesh"}`);
+  const switched = currentPanel !== name;
+  if (switched && currentPanel !== null) {
+    const before = mounted.get(currentPanel);
     before.section.hidden = true;
     before.view?.hide?.();
   }
-  shown = name;
-  // On a narrow screen the navigation scrolls.
-  if (moved && mounted.size) links.get(name).scrollIntoView({ block: "nearest", inline: "nearest" });
+  currentPanel = name;
+  // The navigation scrolls on narrow screens.
+  if (switched && mounted.size) links.get(name).scrollIntoView({ block: "nearest", inline: "nearest" });
   if (!mounted.has(name)) {
-    // Panels stay when another one is shown: nothing that was typed, opened or scrolled to is lost.
+    // Hidden panels stay mounted, which preserves typed input, expanded rows and scroll positions.
     const section = h("section", { class: "panel", "data-panel": name });
     main.append(section);
     mounted.set(name, { section, view: null, mounting: null, failures: 0 });
   }
   const panel = mounted.get(name);
   panel.section.hidden = false;
-  const made = panel.view === null;
-  if (made) {
+  const needsMount = panel.view === null;
+  if (needsMount) {
     panel.mounting ??= mount(name, panel).finally(() => (panel.mounting = null));
     await panel.mounting;
   }
-  if (shown !== name) {
+  if (currentPanel !== name) {
     panel.section.hidden = true;
     return;
   }
   panel.view?.show?.(app.parameters());
-  if (moved || made) panel.view?.shown?.();
+  if (switched || needsMount) panel.view?.shown?.();
 }
 
-// -- what is told about the page itself --------------------------------------------------------------------------------
+// -- connection status and session -------------------------------------------------------------------------------------
 
-let connecting = 0;
+let bannerTimer = 0;
 
 function showConnection() {
-  clearTimeout(connecting);
+  clearTimeout(bannerTimer);
   const connection = document.getElementById("connection");
   attr(connection, "data-state", live.state);
-  text(connection, t(live.behind.length ? "connection.behind" : `connection.${live.state}`));
-  const old = live.since !== null || ["stale", "logged-out"].includes(live.state);
-  const waits = live.state === "connecting" && document.getElementById("stale").hidden;
-  if (old && waits) connecting = setTimeout(() => showStale(true), CONNECTING_MS);
-  else showStale(old);
+  text(connection, t(live.lagging.length ? "connection.behind" : `connection.${live.state}`));
+  const isStale = live.since !== null || ["stale", "logged-out"].includes(live.state);
+  const delayBanner = live.state === "connecting" && document.getElementById("stale").hidden;
+  if (isStale && delayBanner) bannerTimer = setTimeout(() => showStale(true), BANNER_DELAY_MS);
+  else showStale(isStale);
 }
 
-function showStale(old) {
+function showStale(isStale) {
   const stale = document.getElementById("stale");
-  document.body.classList.toggle("is-stale", old);
-  if (old) text(stale, staleText());
-  stale.hidden = !old;
+  document.body.classList.toggle("is-stale", isStale);
+  if (isStale) text(stale, staleText());
+  stale.hidden = !isStale;
 }
 
-/** Since when what is shown may be old, and what the page waits for. */
+/** Return the banner text: since when the data may be stale, and why. */
 function staleText() {
-  const since = live.since ? time(live.since) : "";
-  if (live.behind.length) {
-    const read = live.behind.filter((each) => each.since !== null);
-    const unread = live.behind.filter((each) => each.since === null);
-    return [read.length && t("stale.behind", { since, ...whatAndWhy(read) }), unread.length && t("stale.unread", whatAndWhy(unread))].filter(Boolean).join(" ");
+  const since = live.since ? formatTime(live.since) : "";
+  if (live.lagging.length) {
+    const read = live.lagging.filter((loader) => loader.since !== null);
+    const unread = live.lagging.filter((loader) => loader.since === null);
+    return [read.length && t("stale.behind", { since, ...describeLag(read) }), unread.length && t("stale.unread", describeLag(unread))].filter(Boolean).join(" ");
   }
   if (live.state === "logged-out") return t("stale.logged-out", { since });
-  return t("stale.lost", { since }) + (live.fault && live.fault.code !== UNREACHABLE ? ` (${live.fault.message})` : "");
+  return t("stale.lost", { since }) + (live.error && live.error.code !== UNREACHABLE ? ` (${live.error.message})` : "");
 }
 
-function whatAndWhy(behind) {
-  return { what: [...new Set(behind.map(({ fault: { path } }) => placeOf(path)))].join(", "), why: said(behind[0].fault) };
+function describeLag(lagging) {
+  return { what: [...new Set(lagging.map(({ error: { path } }) => panelTitleFor(path)))].join(", "), why: formatError(lagging[0].error) };
 }
 
-function placeOf(path) {
-  if (!path) return t(`nav.${parsed().panel}`); // a view asks for what it has first while it is looked at
+function panelTitleFor(path) {
+  if (!path) return t(`nav.${parseRoute().panel}`); // without a path, assume the current panel: a view first loads its data while it is visible
   const first = path.split(/[/?]/)[2];
-  return Object.hasOwn(PLACES, first) ? t(`nav.${PLACES[first]}`) : path;
+  return Object.hasOwn(PANEL_BY_RESOURCE, first) ? t(`nav.${PANEL_BY_RESOURCE[first]}`) : path;
 }
 
 let version = null;
@@ -207,10 +207,10 @@ function showSelf(me) {
   live.emit("me", me);
   text(document.getElementById("where"), `${me.cluster} · ${me.node}`);
   text(document.getElementById("who"), me.user);
-  nameTab(`${t(`nav.${parsed().panel}`)} · ${visible(me.cluster)}`);
+  setTabTitle(`${t(`nav.${parseRoute().panel}`)} · ${escapeInvisible(me.cluster)}`);
   version ??= me.version;
-  // What was typed is asked about before it is gone.
-  if (me.version !== version) notice(t("shell.other-version"), { action: { label: t("shell.reload"), act: () => location.reload() } });
+  // Offer a reload instead of forcing one, so that unsaved input is not lost.
+  if (me.version !== version) notice(t("shell.other-version"), { action: { label: t("shell.reload"), onClick: () => location.reload() } });
 }
 
 localize(document);
@@ -218,39 +218,39 @@ buildNavigation();
 keepFocus(main);
 showConnection();
 live.on("state", showConnection);
-loaders.recovered = (fault) => takeBack((told) => said(told) === said(fault));
+loaders.recovered = (error) => dismissErrors((shownError) => formatError(shownError) === formatError(error));
 app.self.on("changed", showSelf);
 addEventListener("hashchange", route);
-// What was typed and not saved is asked about before it is gone.
+// Ask before the user leaves the page with unsaved input.
 let leaving = false;
-addEventListener("beforeunload", (event) => !leaving && unsaved().length && event.preventDefault());
+addEventListener("beforeunload", (event) => !leaving && unsavedPanels().length && event.preventDefault());
 document.getElementById("logout").addEventListener("click", async () => {
-  if (unsaved().length) {
-    const sure = await dialog({ title: t("shell.unsaved"), content: h("p", {}, t("shell.unsaved-what", { panels: unsaved().map((name) => t(`nav.${name}`)).join(", ") })), action: t("shell.logout"), cancel: t("shell.cancel"), danger: true });
-    if (!sure) return;
+  if (unsavedPanels().length) {
+    const confirmed = await dialog({ title: t("shell.unsaved"), content: h("p", {}, t("shell.unsaved-what", { panels: unsavedPanels().map((name) => t(`nav.${name}`)).join(", ") })), action: t("shell.logout"), cancel: t("shell.cancel"), danger: true });
+    if (!confirmed) return;
   }
   try {
     await logOut();
-  } catch (fault) {
-    app.failed(fault);
+  } catch (error) {
+    app.showError(error);
     return;
   }
   leaving = true;
   location.replace("/login");
 });
-// The way past the navigation must not change the address, which says what is shown.
+// The skip link must not change the URL fragment, which selects the panel.
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();
 });
 app.conflicts.on("changed", ({ conflicts: { length: n } }) => badge("conflicts", n || "", t("shell.conflicts", { n })));
-// Everything is read once the stream is there, so that nothing happens unseen between the two; without a stream it is read all the same.
-live.on("state", (state) => state === "stale" && app.me === null && [app.self, app.nodes, app.conflicts].forEach((each) => each.ask()));
-countInTab(app);
+// Resources load after the stream connects, so that no event is missed in between. If the stream fails, load them anyway.
+live.on("state", (state) => state === "stale" && app.me === null && [app.self, app.nodes, app.conflicts].forEach((resource) => resource.reload()));
+startTabCounter(app);
 live.start();
 await route();
 live.on("resumed", () => {
-  if (mounted.get(shown)?.view === null) route();
+  if (mounted.get(currentPanel)?.view === null) route();
   preload();
 });
 preload();

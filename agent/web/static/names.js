@@ -1,16 +1,16 @@
-// What people call LUNs: the alias of each allow-listed WWID, as the configuration has it now.
+// LUN display names: the alias of each allow-listed WWID in the current configuration.
 
-import { Document } from "./live.js";
+import { LiveResource } from "./live.js";
 
-let known = null;
+let instance = null;
 
-/** The names for a page: `of(wwid)`, and `changed` when one is another. */
+/** Return the page's shared name lookup. It provides `of(wwid)`, and emits `changed` after each reload. */
 export function lunNames(app) {
-  known ??= new LunNames(app.live);
-  return known;
+  instance ??= new LunNames(app.live);
+  return instance;
 }
 
-class LunNames extends Document {
+class LunNames extends LiveResource {
   #aliases = new Map();
 
   constructor(live) {
@@ -18,10 +18,10 @@ class LunNames extends Document {
     this.on("changed", ({ wwids }) => {
       this.#aliases = new Map(wwids.filter(({ options }) => options.alias).map(({ wwid, options }) => [wwid, options.alias]));
     });
-    this.ask();
+    this.reload();
   }
 
-  /** The alias of a LUN; its WWID if it has none. */
+  /** Return the alias of a LUN, or its WWID if it has no alias. */
   of(wwid) {
     return this.#aliases.get(wwid) ?? wwid;
   }

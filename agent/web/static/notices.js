@@ -1,45 +1,50 @@
-// What is told beside what is shown: for a few seconds, or, of a fault, until it is closed or is none any more.
+// Toast notices. A notice disappears after a few seconds. An error stays until it is closed or no longer applies.
 
 import { button, h, text } from "./dom.js";
 import { t } from "./strings.js";
 
 const NOTICE_MS = 8000;
-const MOST_FAULTS = 5;
+const MAX_ERRORS = 5;
 
-/** What is told now, by its words. */
-const told = new Map();
+/** The visible notices, by message. */
+const activeNotices = new Map();
 
-/** A fault in a line, with what to do about it. */
-export const said = ({ message, hint }) => [message, hint].filter(Boolean).join(" · ");
+/** Format an error and its hint as one line. */
+export const formatError = ({ message, hint }) => [message, hint].filter(Boolean).join(" · ");
 
-/** Tell something; a `fault` stays, and is told once however often it comes. `action` is a button's label and what it does; then it stays too. */
-export function notice(message, { fault = null, action = null } = {}) {
-  const before = told.get(message);
-  if (before && fault) {
-    before.times += 1;
-    before.count.hidden = false;
-    text(before.count, t("shell.times", { n: before.times }));
+/**
+ * Show a notice.
+ *
+ * With `error`, the notice stays, and repetitions only increase its counter. With `action` (`{label, onClick}`), it has a button and also
+ * stays.
+ */
+export function notice(message, { error = null, action = null } = {}) {
+  const existing = activeNotices.get(message);
+  if (existing && error) {
+    existing.times += 1;
+    existing.count.hidden = false;
+    text(existing.count, t("shell.times", { n: existing.times }));
     return;
   }
-  end(message);
+  dismiss(message);
   const count = h("span", { class: "muted", hidden: true });
-  const element = h("p", { class: fault ? "notice fault" : "notice" }, h("bdi", {}, message), count,
-    action && button(action.label, action.act, { class: "small" }), button("×", () => end(message), { class: "quiet", "aria-label": t("shell.close") }));
-  const timer = fault || action ? 0 : setTimeout(() => end(message), NOTICE_MS);
-  told.set(message, { element, count, timer, fault, times: 1 });
+  const element = h("p", { class: error ? "notice fault" : "notice" }, h("bdi", {}, message), count,
+    action && button(action.label, action.onClick, { class: "small" }), button("×", () => dismiss(message), { class: "quiet", "aria-label": t("shell.close") }));
+  const timer = error || action ? 0 : setTimeout(() => dismiss(message), NOTICE_MS);
+  activeNotices.set(message, { element, count, timer, error, times: 1 });
   document.getElementById("notices").append(element);
-  const faults = [...told].filter(([, each]) => each.fault);
-  if (faults.length > MOST_FAULTS) end(faults[0][0]);
+  const errors = [...activeNotices].filter(([, entry]) => entry.error);
+  if (errors.length > MAX_ERRORS) dismiss(errors[0][0]);
 }
 
-/** Take back what was told of faults that are so. */
-export function takeBack(isSo) {
-  for (const [message, { fault }] of told) if (fault && isSo(fault)) end(message);
+/** Dismiss the error notices whose error satisfies `predicate`. */
+export function dismissErrors(predicate) {
+  for (const [message, { error }] of activeNotices) if (error && predicate(error)) dismiss(message);
 }
 
-function end(message) {
-  const { element, timer } = told.get(message) ?? {};
+function dismiss(message) {
+  const { element, timer } = activeNotices.get(message) ?? {};
   clearTimeout(timer);
   element?.remove();
-  told.delete(message);
+  activeNotices.delete(message);
 }

@@ -1,10 +1,10 @@
-// The panels' modules and styles: had when they are needed first, or before that once the page has time.
+// Lazy loading of panel modules and stylesheets. They load on first use, or earlier when the page is idle.
 
 import { afterPaint, h } from "./dom.js";
 import { loaders } from "./loaders.js";
 import { mount } from "./panels/multipath.js";
 
-/** The panels in the order of the navigation: `#/name?parameters`. Each module has `mount(root, app)`, called when it is first shown. */
+/** The panels in navigation order, routed as `#/name?parameters`. Each module exports `mount(root, app)`, called when it is first shown. */
 export const PANELS = {
   multipath: async () => ({ mount }),
   configuration: () => import("./panels/configuration.js"),
@@ -13,57 +13,57 @@ export const PANELS = {
   nodes: () => import("./panels/nodes.js"),
   events: () => import("./panels/events.js"),
 };
-export const FIRST = Object.keys(PANELS)[0];
-/** What the first panel does not need, and is not to wait for. */
-const MORE_STYLES = ["configuration.css", "lists.css", "history.css", "nodes.css"];
-const LOOK_MS = 100;
-const MOST_LOOKS = 50;
+export const DEFAULT_PANEL = Object.keys(PANELS)[0];
+/** Stylesheets that the default panel does not need and must not wait for. */
+const LAZY_STYLES = ["configuration.css", "lists.css", "history.css", "nodes.css"];
+const POLL_MS = 100;
+const MAX_POLLS = 50;
 
-const had = new Map();
-let tries = 0;
+const loadCache = new Map();
+let failures = 0;
 
-/** What `ask` gives, once; if it gives nothing it is asked again the next time. */
-function once(name, ask) {
-  if (!had.has(name)) {
-    const asked = ask();
-    asked.catch(() => {
-      tries += 1;
-      had.delete(name);
+/** Call `load` once and cache its promise. A rejected promise is evicted, so the next call retries. */
+function loadOnce(name, load) {
+  if (!loadCache.has(name)) {
+    const promise = load();
+    promise.catch(() => {
+      failures += 1;
+      loadCache.delete(name);
     });
-    had.set(name, asked);
+    loadCache.set(name, promise);
   }
-  return had.get(name);
+  return loadCache.get(name);
 }
 
-function style(name) {
-  return once(name, () => new Promise((resolve, reject) => {
-    const gone = () => {
+function loadStyle(name) {
+  return loadOnce(name, () => new Promise((resolve, reject) => {
+    const onError = () => {
       link.remove();
       reject(new TypeError(`no ${name}`));
     };
-    const link = h("link", { rel: "stylesheet", href: `/static/${name}`, on: { load: resolve, error: gone } });
+    const link = h("link", { rel: "stylesheet", href: `/static/${name}`, on: { load: resolve, error: onError } });
     document.head.append(link);
   }));
 }
 
-/** A panel's module, with the styles that it needs there. */
+/** Load a panel's module and the stylesheets that it needs. */
 export async function panelModule(name) {
-  // A browser may remember that it could not have a module, but not under another name.
-  const module = once(name, () => (tries && name !== FIRST ? import(`./panels/${name}.js?${tries}`) : PANELS[name]()));
-  const [found] = await Promise.all([module, ...(name === FIRST ? [] : MORE_STYLES.map(style))]);
-  return found;
+  // A browser may cache a failed import, so a retry uses a different URL.
+  const module = loadOnce(name, () => (failures && name !== DEFAULT_PANEL ? import(`./panels/${name}.js?${failures}`) : PANELS[name]()));
+  const [loaded] = await Promise.all([module, ...(name === DEFAULT_PANEL ? [] : LAZY_STYLES.map(loadStyle))]);
+  return loaded;
 }
 
-/** What an open row of the matrix needs, and the first paint does not. */
-export const detailModule = () => once("detail", () => import("./multipath/detail.js"));
+/** Load the module for expanded matrix rows, which the first paint does not need. */
+export const detailModule = () => loadOnce("detail", () => import("./multipath/detail.js"));
 
-/** Have all of them: later the agent may be away, or be of another version, whose modules do not fit to these. */
+/** Load all modules in advance. Later, the agent may be unreachable, or upgraded to a version with incompatible modules. */
 export async function preload() {
-  for (let looks = 0; looks < MOST_LOOKS; looks++) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
-    if (!loaders.busy) break; // what somebody looks at comes first
+  for (let polls = 0; polls < MAX_POLLS; polls++) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    if (!loaders.busy) break; // visible data has priority
   }
   if (!document.hidden) await new Promise(afterPaint);
   await detailModule().catch(() => {});
-  for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // whoever needs it then says so
+  for (const name of Object.keys(PANELS)) await panelModule(name).catch(() => {}); // a failure is reported when the panel is opened
 }

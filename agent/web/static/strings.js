@@ -1,4 +1,4 @@
-// The words of the page, in the browser's language, and numbers, sizes and times as that language writes them.
+// Localization: texts in the browser's language, and locale-aware formatting of numbers, sizes and times.
 
 import codes from "./strings/codes.js";
 import de from "./strings/de.js";
@@ -7,90 +7,94 @@ import en from "./strings/en.js";
 const CATALOGUES = { en, de };
 const UNITS = ["byte", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
 
-/** The language of the page: the browser's first that there is a catalogue of. */
+/** The page language: the first of the browser's languages that has a catalogue. */
 export const language = (navigator.languages ?? [navigator.language])
   .map((tag) => tag.toLowerCase().split("-")[0])
   .find((tag) => tag in CATALOGUES) ?? "en";
-const regional = (navigator.languages ?? []).find((tag) => tag.toLowerCase().startsWith(language)) ?? language;
+const locale = (navigator.languages ?? []).find((tag) => tag.toLowerCase().startsWith(language)) ?? language;
 
-const words = CATALOGUES[language];
-const numbers = once(() => new Intl.NumberFormat(regional));
-const collator = once(() => new Intl.Collator(regional, { numeric: true, sensitivity: "base" }));
-const sizes = once(() => new Intl.NumberFormat(regional, { maximumSignificantDigits: 3 }));
-const thisYear = once(() => new Intl.DateTimeFormat(regional, { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" }));
-const dated = once(() => new Intl.DateTimeFormat(regional, { dateStyle: "medium", timeStyle: "medium" }));
+const catalogue = CATALOGUES[language];
+const numberFormat = lazy(() => new Intl.NumberFormat(locale));
+const collator = lazy(() => new Intl.Collator(locale, { numeric: true, sensitivity: "base" }));
+const sizeFormat = lazy(() => new Intl.NumberFormat(locale, { maximumSignificantDigits: 3 }));
+const shortTimeFormat = lazy(() => new Intl.DateTimeFormat(locale, { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", second: "2-digit" }));
+const fullTimeFormat = lazy(() => new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeStyle: "medium" }));
 
-/** What is made when it is first asked for: a formatter takes milliseconds to make, and the first view needs few. */
-function once(make) {
-  let made = null;
-  return () => (made ??= make());
+/** Return a getter that creates its value on first use. Creating a formatter takes milliseconds, and the first view needs only a few. */
+function lazy(create) {
+  let value = null;
+  return () => (value ??= create());
 }
 
 /**
- * The text `key`, with `{name}` replaced by values. A text that depends on a number `n` is an object of plural forms (`one`, `other`).
- * A key that is not in the catalogue is a fault of the page.
+ * Return the text for `key`, with each `{name}` replaced from `values`.
+ *
+ * A text that depends on a number `n` is an object of plural forms (`one`, `other`). An unknown key is a bug and throws a RangeError.
  */
 export function t(key, values = {}) {
-  let found = words[key];
-  if (found === undefined) throw new RangeError(`no text ${key}`);
-  if (typeof found === "object") found = values.n === 1 ? found.one : found.other; // as both languages have it
-  return found.replace(/\{(\w+)\}/g, (_, name) => {
+  let template = catalogue[key];
+  if (template === undefined) throw new RangeError(`no text ${key}`);
+  if (typeof template === "object") template = values.n === 1 ? template.one : template.other; // the plural rule of both English and German
+  return template.replace(/\{(\w+)\}/g, (_, name) => {
     const value = values[name];
-    return typeof value === "number" ? number(value) : String(value);
+    return typeof value === "number" ? formatNumber(value) : String(value);
   });
 }
 
-/** The text `key` if the catalogue has it, else `other`: for words that the agent may have more of than the page knows. */
-export function tOr(key, other) {
-  return words[key] === undefined ? other : t(key);
+/** Return the text for `key`, or `fallback` if there is none. Use this for values that a newer agent may extend. */
+export function tOr(key, fallback) {
+  return catalogue[key] === undefined ? fallback : t(key);
 }
 
-/** What a code of the agent means; the code itself if its table has none such. */
+/** Return the description of a problem code, or the code itself if it is unknown. */
 export const codeText = (code) => (Object.hasOwn(codes, code) ? codes[code][language] : code);
 
-/** Whether somebody has to act on a code of the agent. */
-export const isGrave = (code) => Object.hasOwn(codes, code) && codes[code].severity === "error";
+/** Return whether a problem code has the severity "error", which requires an admin to act. */
+export const isCritical = (code) => Object.hasOwn(codes, code) && codes[code].severity === "error";
 
-/** Whether a number needs no formatter. */
+/** Return whether a number can be shown without a locale formatter. */
 const isPlain = (value) => Number.isInteger(value) && Math.abs(value) < 1000;
 
-/** A number. */
-export const number = (value) => (isPlain(value) ? String(value) : numbers().format(value));
+/** Format a number. */
+export const formatNumber = (value) => (isPlain(value) ? String(value) : numberFormat().format(value));
 
-/** A size in bytes, in binary units. */
-export function size(bytes) {
+/** Format a size in bytes with binary units. */
+export function formatSize(bytes) {
   if (!Number.isFinite(bytes)) return "";
   const power = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
   const value = bytes / 2 ** (10 * power);
-  return `${isPlain(value) ? value : sizes().format(value)} ${UNITS[power]}`;
+  return `${isPlain(value) ? value : sizeFormat().format(value)} ${UNITS[power]}`;
 }
 
-/** A time with its day, for what is written today is still read tomorrow; with the year if that is another. Takes a Date or RFC 3339 text. */
-export function time(value) {
-  const when = value instanceof Date ? value : new Date(value);
-  if (Number.isNaN(when.getTime())) return "";
-  return when.getFullYear() === new Date().getFullYear() ? thisYear().format(when) : dated().format(when);
+/**
+ * Format a Date or an RFC 3339 string. The day is always included, because the text may still be displayed tomorrow. The year is included
+ * if it is not the current one.
+ */
+export function formatTime(value) {
+  const date = value instanceof Date ? value : new Date(value);
+  if (Number.isNaN(date.getTime())) return "";
+  return date.getFullYear() === new Date().getFullYear() ? shortTimeFormat().format(date) : fullTimeFormat().format(date);
 }
 
-/** How long ago, in one unit. */
-export function ago(seconds) {
+/** Format an age in a single unit. */
+export function formatAge(seconds) {
   const [value, unit] = seconds < 120 ? [seconds, "second"] : seconds < 7200 ? [seconds / 60, "minute"] : seconds < 172_800 ? [seconds / 3600, "hour"] : [seconds / 86_400, "day"];
-  return new Intl.NumberFormat(regional, { style: "unit", unit, unitDisplay: "short", maximumFractionDigits: 0 }).format(value);
+  return new Intl.NumberFormat(locale, { style: "unit", unit, unitDisplay: "short", maximumFractionDigits: 0 }).format(value);
 }
 
-/** Compare names as people sort them, numbers within them by value. */
+/** Compare names in natural order, with embedded numbers compared by value. */
 export const compare = (a, b) => collator().compare(a, b);
 
-/** Compare codes, such as WWIDs: digits within hexadecimal ones are no numbers. */
-export const compareCodes = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
+/** Compare identifiers such as WWIDs as plain strings. Digits in hexadecimal identifiers must not be compared as numbers. */
+export const compareIds = (a, b) => (a < b ? -1 : a > b ? 1 : 0);
 
-/** Compare LUNs, `[alias, wwid]` each: those that have a name by it, then the others by their WWIDs. */
+/** Compare two `[alias, wwid]` pairs. LUNs with an alias come first, by alias. The others follow by WWID. */
 export function compareLuns([alias, wwid], [otherAlias, otherWwid]) {
   if (!alias !== !otherAlias) return alias ? -1 : 1;
-  return (alias && compare(alias, otherAlias)) || compareCodes(wwid, otherWwid);
+  return (alias && compare(alias, otherAlias)) || compareIds(wwid, otherWwid);
 }
 
-/** Put the texts into markup that asks for them by `data-text`, `data-label` (aria-label) and `data-placeholder`. */
+/** Fill in the texts that markup requests with `data-text`, `data-label` (aria-label) and `data-placeholder`. */
 export function localize(root) {
   document.documentElement.lang = language;
   for (const element of root.querySelectorAll("[data-text]")) element.textContent = t(element.dataset.text);

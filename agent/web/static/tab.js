@@ -1,41 +1,41 @@
-// The browser's tab: its title and its icon count the LUNs with which something is wrong, whichever panel is shown, and while none is seen.
+// Shows the number of LUNs with problems in the browser tab's title and icon, on every panel and also while the page is hidden.
 
 import { attr } from "./dom.js";
-import { isDown, isWrong } from "./multipath/cells.js";
+import { hasProblem, isDown } from "./multipath/cells.js";
 import { Matrix } from "./multipath/rows.js";
-import { number } from "./strings.js";
+import { formatNumber } from "./strings.js";
 
-/** A page that nobody sees has no stream, and asks so often. */
-const UNSEEN_MS = 20_000;
+/** The polling interval of a hidden page, which has no event stream. */
+const HIDDEN_POLL_MS = 20_000;
 /** The icon has room for one digit. */
-const MOST = 9;
+const MAX_ICON_COUNT = 9;
 
-let name = document.title;
+let baseTitle = document.title;
 let count = "";
 
-/** Say what the tab is called, after its count. */
-export function nameTab(now) {
-  name = now;
-  const title = count ? `(${count}) ${name}` : name;
+/** Set the tab title. The count is shown in front of it. */
+export function setTabTitle(newTitle) {
+  baseTitle = newTitle;
+  const title = count ? `(${count}) ${baseTitle}` : baseTitle;
   if (document.title !== title) document.title = title;
 }
 
-/** Count from the beginning of the stream on. What may be old has a question mark. */
-export function countInTab(app) {
+/** Keep the count up to date. A count that may be stale gets a question mark. */
+export function startTabCounter(app) {
   const icon = document.querySelector("link[rel=icon]");
-  const plain = icon.getAttribute("href");
-  const matrix = (app.matrix ??= new Matrix(app.live, app.failed));
+  const defaultIcon = icon.getAttribute("href");
+  const matrix = (app.matrix ??= new Matrix(app.live, app.showError));
 
   function show() {
-    const wrong = [...matrix.values()].filter(isWrong);
-    const old = matrix.failing || (!document.hidden && ["stale", "logged-out"].includes(app.live.state));
-    count = `${wrong.length ? number(wrong.length) : ""}${old ? "?" : ""}`;
-    nameTab(name);
-    const look = `${wrong.some(isDown) ? "failed" : "degraded"}-${wrong.length > MOST ? "many" : wrong.length}`;
-    attr(icon, "href", wrong.length ? `/static/icons/${look}.svg` : plain);
+    const problemRows = [...matrix.values()].filter(hasProblem);
+    const isStale = matrix.failing || (!document.hidden && ["stale", "logged-out"].includes(app.live.state));
+    count = `${problemRows.length ? formatNumber(problemRows.length) : ""}${isStale ? "?" : ""}`;
+    setTabTitle(baseTitle);
+    const iconName = `${problemRows.some(isDown) ? "failed" : "degraded"}-${problemRows.length > MAX_ICON_COUNT ? "many" : problemRows.length}`;
+    attr(icon, "href", problemRows.length ? `/static/icons/${iconName}.svg` : defaultIcon);
   }
 
   matrix.on("changed", show);
   app.live.on("state", show);
-  setInterval(() => document.hidden && matrix.load().then(show), UNSEEN_MS);
+  setInterval(() => document.hidden && matrix.load().then(show), HIDDEN_POLL_MS);
 }

@@ -1,69 +1,69 @@
-// What somebody is about to change: the document as it was read, and what is wanted otherwise. Nothing here is written until it is saved.
+// The user's unsaved configuration changes: the base document as loaded, plus pending sections. Nothing is written until the user saves.
 
 import { Emitter } from "../live.js";
-import { same, threeWay, wantedOver } from "./merge.js";
+import { rebaseChanges, sameSection, threeWay } from "./merge.js";
 
 export const DEFAULTS = "defaults";
 export const WWID = "wwid/";
 export const STORAGE = "storage/";
 
-/** The document of `/v1/config` as options by key; a storage's type is one of its options. */
-export function documentOf({ sections }) {
+/** Convert a `/v1/config` response to a map from key to options. A storage's type becomes one of its options. */
+export function parseDocument({ sections }) {
   return new Map(sections.map(({ type, id, options }) => {
     if (type === DEFAULTS) return [DEFAULTS, options];
     return type === "wwid" ? [WWID + id, options] : [STORAGE + id, { type, ...options }];
   }));
 }
 
-/** A draft of the sections. Emits `changed` after each change of it. */
+/** A draft of the configuration sections. Emits `changed` after every modification. */
 export class Draft extends Emitter {
   base = new Map();
   digest = null;
-  #wanted = new Map();
+  #pending = new Map();
 
-  /** Whether anything is wanted otherwise. */
+  /** Whether there are pending changes. */
   get dirty() {
-    return this.#wanted.size > 0;
+    return this.#pending.size > 0;
   }
 
-  /** The keys that are wanted otherwise. */
+  /** The keys with pending changes. */
   get touched() {
-    return [...this.#wanted.keys()];
+    return [...this.#pending.keys()];
   }
 
-  /** The section as it is wanted; null if there is to be none. */
+  /** Return a section with pending changes applied, or null if it is absent or removed. */
   get(key) {
-    return (this.#wanted.has(key) ? this.#wanted.get(key) : this.base.get(key)) ?? null;
+    return (this.#pending.has(key) ? this.#pending.get(key) : this.base.get(key)) ?? null;
   }
 
-  /** What became of a section: `added`, `removed`, `changed`, or "" for nothing. */
+  /** Return `added`, `removed`, `changed`, or "" for an unchanged section. */
   status(key) {
-    if (!this.#wanted.has(key)) return "";
-    if (this.#wanted.get(key) === null) return "removed";
+    if (!this.#pending.has(key)) return "";
+    if (this.#pending.get(key) === null) return "removed";
     return this.base.has(key) ? "changed" : "added";
   }
 
-  /** Whether a LUN that is listed is to keep its entry and be listed no more. */
+  /** Return whether the draft removes a LUN from the allow-list but keeps its section. */
   unlists(key) {
     return key.startsWith(WWID) && this.status(key) === "changed" && this.base.get(key).disable === undefined && this.get(key).disable !== undefined;
   }
 
-  /** All keys that begin so, those that are to go included. */
+  /** Return all keys with this prefix, including those pending removal. */
   keys(prefix) {
-    return [...new Set([...this.base.keys(), ...this.#wanted.keys()])].filter((key) => key.startsWith(prefix));
+    return [...new Set([...this.base.keys(), ...this.#pending.keys()])].filter((key) => key.startsWith(prefix));
   }
 
-  /** The document with these wishes or the present ones. */
-  document(wanted = this.#wanted) {
-    const found = new Map(this.base);
-    for (const [key, options] of wanted) {
-      if (options === null) found.delete(key);
-      else found.set(key, options);
+  /** Return the base document with `pending` applied. */
+  document(pending = this.#pending) {
+    const result = new Map(this.base);
+    for (const [key, options] of pending) {
+      if (options === null) result.delete(key);
+      else result.set(key, options);
     }
-    return found;
+    return result;
   }
 
-  /** Set one option; "" takes it away. */
+  /** Set one option. "" removes it. */
   set(key, option, value) {
     const options = { ...this.get(key) };
     if (value === "") delete options[option];
@@ -71,57 +71,57 @@ export class Draft extends Emitter {
     this.put(key, options);
   }
 
-  /** Want a section so; null wants it gone. */
+  /** Replace a section. null removes it. */
   put(key, options) {
     const before = this.base.get(key) ?? null;
-    // A section of defaults without any option and none at all are the same.
-    const nothing = key === DEFAULTS && options !== null && Object.keys(options).length === 0;
-    const wanted = nothing ? null : options;
-    if (same(before, wanted)) this.#wanted.delete(key);
-    else this.#wanted.set(key, wanted);
+    // An empty defaults section is equivalent to none.
+    const isEmptyDefaults = key === DEFAULTS && options !== null && Object.keys(options).length === 0;
+    const section = isEmptyDefaults ? null : options;
+    if (sameSection(before, section)) this.#pending.delete(key);
+    else this.#pending.set(key, section);
     this.emit("changed", key);
   }
 
-  /** Want a section as it was. */
+  /** Discard the pending change of a section. */
   revert(key) {
-    if (this.#wanted.delete(key)) this.emit("changed", key);
+    if (this.#pending.delete(key)) this.emit("changed", key);
   }
 
-  /** Want everything as it was. */
+  /** Discard all pending changes. */
   clear() {
-    this.#wanted.clear();
+    this.#pending.clear();
     this.emit("changed", null);
   }
 
-  /** The draft of another base, with these wishes or the present ones. */
-  rebase(document, digest, wanted = this.#wanted) {
+  /** Switch to a new base document, with the given or the current pending changes. */
+  rebase(document, digest, pending = this.#pending) {
     this.base = document;
     this.digest = digest;
-    this.#wanted = new Map([...wanted].filter(([key, options]) => !same(document.get(key) ?? null, options)));
+    this.#pending = new Map([...pending].filter(([key, options]) => !sameSection(document.get(key) ?? null, options)));
     this.emit("changed", null);
   }
 
-  /** What would be sent now. */
+  /** Return a copy of the pending changes. */
   snapshot() {
-    return new Map(this.#wanted);
+    return new Map(this.#pending);
   }
 
-  /** What was sent is in this document: whatever was wanted otherwise since, undone or gone further, is wanted on top of it. */
-  written(sent, document, digest) {
+  /** Rebase onto a document that contains the `sent` changes. Anything that the user changed or undid after sending stays pending. */
+  markSaved(sent, document, digest) {
     const rows = threeWay(this.document(sent), this.document(), document);
-    this.rebase(document, digest, wantedOver(rows, document, new Set(rows.map(({ id }) => id))));
+    this.rebase(document, digest, rebaseChanges(rows, document, new Set(rows.map(({ id }) => id))));
   }
 
-  /** Whether a document has all that was sent, and nothing that clashes with what was wanted otherwise since. */
-  isIn(sent, document) {
+  /** Return whether a document contains all `sent` changes and nothing that conflicts with the user's later changes. */
+  isSavedIn(sent, document) {
     const kinds = (base, mine) => threeWay(base, mine, document).map(({ kind }) => kind);
     const saved = this.document(sent);
     return !kinds(this.base, saved).some((kind) => kind === "mine" || kind === "clash") && !kinds(saved, this.document()).includes("clash");
   }
 
-  /** The changes of an edit. */
-  changes(wanted = this.#wanted) {
-    return [...wanted].map(([key, options]) => {
+  /** Return the pending changes in the format of an edit request. */
+  changes(pending = this.#pending) {
+    return [...pending].map(([key, options]) => {
       if (options === null) return { key, remove: true };
       const before = this.base.get(key) ?? {};
       return {

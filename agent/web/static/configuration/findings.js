@@ -1,53 +1,53 @@
-// Findings by kind: the worst first, and one line for all that are alike, which opens to each of them.
+// Lists of findings, most severe first. Similar findings are grouped into one expandable line.
 
-import { h, keyed, text } from "../dom.js";
+import { h, syncChildren, text } from "../dom.js";
 import { t } from "../strings.js";
 
-const RANK = { error: 0, warning: 1, info: 2 };
-/** The codes that have words for many of them. Any other kind is told by its first finding. */
-const WORDED = ["alias-changed", "alias-digit", "lun-not-seen", "map-removed"];
+const SEVERITY_RANK = { error: 0, warning: 1, info: 2 };
+/** The codes that have their own summary text. Any other group is summarized by its first finding. */
+const CODES_WITH_SUMMARY = ["alias-changed", "alias-digit", "lun-not-seen", "map-removed"];
 
-const kindOf = ({ severity, code, option, message }) => `${severity} ${code ?? message} ${option}`;
+const groupKey = ({ severity, code, option, message }) => `${severity} ${code ?? message} ${option}`;
 const idOf = ({ severity, key, option, message }) => `${severity} ${key} ${option} ${message}`;
-const severityWord = (severity) => h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `);
+const severityLabel = (severity) => h("span", { class: "visually-hidden" }, `${t(`configuration.severity.${severity}`)}: `);
 
-/** One finding as an item of a list; `more` stands behind its message. */
-export function findingView({ severity, message, hint }, more = null) {
-  return h("li", { class: "finding", "data-severity": severity }, severityWord(severity), h("bdi", {}, message), more, hint ? h("bdi", { class: "hint" }, hint) : null);
+/** Render one finding as a list item. `suffix` is placed after the message. */
+export function findingView({ severity, message, hint }, suffix = null) {
+  return h("li", { class: "finding", "data-severity": severity }, severityLabel(severity), h("bdi", {}, message), suffix, hint ? h("bdi", { class: "hint" }, hint) : null);
 }
 
-function kindView({ severity }) {
-  return h("li", { class: "finding alike", "data-severity": severity }, h("details", {}, h("summary", {}, severityWord(severity), h("bdi")), h("ul", { class: "faults" })));
+function groupView({ severity }) {
+  return h("li", { class: "finding alike", "data-severity": severity }, h("details", {}, h("summary", {}, severityLabel(severity), h("bdi")), h("ul", { class: "faults" })));
 }
 
-function kindText(alike) {
-  const [{ code, message }] = alike;
-  const n = new Set(alike.map(({ key }) => key)).size;
-  return WORDED.includes(code) && n > 1 ? t(`configuration.kind.${code}`, { n }) : t("configuration.alike", { message, n: alike.length - 1 });
+function groupSummary(group) {
+  const [{ code, message }] = group;
+  const n = new Set(group.map(({ key }) => key)).size;
+  return CODES_WITH_SUMMARY.includes(code) && n > 1 ? t(`configuration.kind.${code}`, { n }) : t("configuration.alike", { message, n: group.length - 1 });
 }
 
-/** Keep a list of these findings; a kind that was opened stays open. `more(finding)` gives what stands behind a message. */
-export function paintKinds(list, findings, more = () => null) {
-  const kinds = new Map();
-  for (const found of new Map(findings.map((each) => [idOf(each), each])).values()) {
-    if (!kinds.has(kindOf(found))) kinds.set(kindOf(found), []);
-    kinds.get(kindOf(found)).push(found);
+/** Update a list with grouped findings. Expanded groups stay expanded. `suffix(finding)` returns content to place after a message. */
+export function paintGroupedFindings(list, findings, suffix = () => null) {
+  const groups = new Map();
+  for (const finding of new Map(findings.map((item) => [idOf(item), item])).values()) {
+    if (!groups.has(groupKey(finding))) groups.set(groupKey(finding), []);
+    groups.get(groupKey(finding)).push(finding);
   }
-  const one = (found) => findingView(found, more(found));
-  keyed(list, [...kinds.values()].sort(([a], [b]) => RANK[a.severity] - RANK[b.severity]),
-    (alike) => (alike.length > 1 ? kindOf : idOf)(alike[0]),
-    (alike) => (alike.length > 1 ? kindView : one)(alike[0]),
-    (element, alike) => {
-      if (alike.length === 1) return;
-      text(element.querySelector("summary bdi"), kindText(alike));
-      keyed(element.querySelector("ul"), alike, idOf, one);
+  const itemView = (finding) => findingView(finding, suffix(finding));
+  syncChildren(list, [...groups.values()].sort(([a], [b]) => SEVERITY_RANK[a.severity] - SEVERITY_RANK[b.severity]),
+    (group) => (group.length > 1 ? groupKey : idOf)(group[0]),
+    (group) => (group.length > 1 ? groupView : itemView)(group[0]),
+    (element, group) => {
+      if (group.length === 1) return;
+      text(element.querySelector("summary bdi"), groupSummary(group));
+      syncChildren(element.querySelector("ul"), group, idOf, itemView);
     });
 }
 
-/** A new list of these findings; null if there are none. */
-export function kindsView(findings) {
+/** Create a list of grouped findings, or return null if there are none. */
+export function findingsView(findings) {
   if (!findings.length) return null;
   const list = h("ul", { class: "faults" });
-  paintKinds(list, findings);
+  paintGroupedFindings(list, findings);
   return list;
 }

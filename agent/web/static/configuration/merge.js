@@ -1,114 +1,118 @@
-// Three-way merges: what two sides made of one base, option by option and line by line. Pure.
+// Three-way merges of sections (option by option) and of texts (line by line). This module does no I/O.
 
 import { diffLines } from "../history/diff.js";
 
-/** Whether two sections, objects of options or null for none, say the same. */
-export function same(a, b) {
+/** Return whether two sections are equal. A section is an object of options, or null if it is absent. */
+export function sameSection(a, b) {
   if (!a || !b) return !a && !b;
   const names = Object.keys(a);
   return names.length === Object.keys(b).length && names.every((name) => a[name] === b[name]);
 }
 
-function kindOf(equal, base, mine, theirs) {
+function classifyChange(equal, base, mine, theirs) {
   if (equal(mine, base)) return equal(theirs, base) ? null : "theirs";
   if (equal(theirs, base)) return "mine";
   return equal(mine, theirs) ? "both" : "clash";
 }
 
-const plain = (a, b) => (a ?? "") === (b ?? "");
+const sameValue = (a, b) => (a ?? "") === (b ?? "");
 
 /**
- * Where two documents differ from their base. Each is a map of options by key. A row is one option of a section, or with `option` null the
- * section as a whole, if one side made or removed it; `kind` says whose change it is: `mine`, `theirs`, `both` (the same), or `clash`.
+ * Compare two documents with their common base, and return one row per difference. A document maps keys to options.
+ *
+ * A row describes one option. If one side added or removed the section, the row describes the whole section and `option` is null. `kind` is
+ * the side that changed: `mine`, `theirs`, `both` (identically) or `clash`.
  */
 export function threeWay(base, mine, theirs) {
   const rows = [];
   for (const key of new Set([...base.keys(), ...mine.keys(), ...theirs.keys()])) {
     const [b, m, t] = [base, mine, theirs].map((document) => document.get(key) ?? null);
-    const made = b === null && m !== null && t !== null;
-    if (made || (b && m && t)) {
+    const addedByBoth = b === null && m !== null && t !== null;
+    if (addedByBoth || (b && m && t)) {
       for (const option of [...new Set([b ?? {}, m, t].flatMap(Object.keys))].sort()) {
         const values = [b?.[option], m[option], t[option]];
-        const kind = kindOf(plain, ...values);
+        const kind = classifyChange(sameValue, ...values);
         if (kind) rows.push({ id: `${key} ${option}`, key, option, base: values[0] ?? "", mine: values[1] ?? "", theirs: values[2] ?? "", kind });
       }
     } else {
-      const kind = kindOf(same, b, m, t);
+      const kind = classifyChange(sameSection, b, m, t);
       if (kind) rows.push({ id: key, key, option: null, base: b, mine: m, theirs: t, kind });
     }
   }
   return rows.sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** What is wanted of each key beyond `theirs`: my changes, and of those that clash the ones whose `id` is in `kept`. */
-export function wantedOver(rows, theirs, kept) {
-  const wanted = new Map();
+/** Return the pending sections to apply on top of `theirs`: my changes, and the clashing ones whose `id` is in `keepMine`. */
+export function rebaseChanges(rows, theirs, keepMine) {
+  const pending = new Map();
   for (const { id, key, option, mine, kind } of rows) {
-    if (kind !== "mine" && !(kind === "clash" && kept.has(id))) continue;
+    if (kind !== "mine" && !(kind === "clash" && keepMine.has(id))) continue;
     if (option === null) {
-      wanted.set(key, mine);
+      pending.set(key, mine);
       continue;
     }
-    const options = { ...(wanted.get(key) ?? theirs.get(key)) };
+    const options = { ...(pending.get(key) ?? theirs.get(key)) };
     if (mine === "") delete options[option];
     else options[option] = mine;
-    wanted.set(key, options);
+    pending.set(key, options);
   }
-  return wanted;
+  return pending;
 }
 
 // -- lines -------------------------------------------------------------------------------------------------------------
 
-/** What a text did to its base: `{start, end, lines}` says that `lines` stand for the lines from `start` to before `end`. */
-function hunks(base, text) {
-  const found = [];
-  let at = 0;
+/** Return the differences from `base` to `text` as hunks. `{start, end, lines}` replaces the base lines in [start, end) with `lines`. */
+function diffHunks(base, text) {
+  const result = [];
+  let position = 0;
   let open = null;
   for (const [sign, line] of diffLines(base, text)) {
     if (sign === " ") {
       open = null;
-      at += 1;
+      position += 1;
       continue;
     }
-    if (open === null) found.push((open = { start: at, end: at, lines: [] }));
+    if (open === null) result.push((open = { start: position, end: position, lines: [] }));
     if (sign === "+") open.lines.push(line);
-    else open.end = at += 1;
+    else open.end = position += 1;
   }
-  return found;
+  return result;
 }
 
 const sameLines = (a, b) => a.length === b.length && a.every((line, index) => line === b[index]);
 
-/** The lines from `start` to before `end` with these hunks, which lie within them, done. */
-function patched(lines, start, end, done) {
-  const found = [];
-  let at = start;
-  for (const hunk of done) {
-    found.push(...lines.slice(at, hunk.start), ...hunk.lines);
-    at = hunk.end;
+/** Return the lines in [start, end) with the hunks applied. The hunks must lie within that range. */
+function applyHunks(lines, start, end, hunks) {
+  const result = [];
+  let position = start;
+  for (const hunk of hunks) {
+    result.push(...lines.slice(position, hunk.start), ...hunk.lines);
+    position = hunk.end;
   }
-  return [...found, ...lines.slice(at, end)];
+  return [...result, ...lines.slice(position, end)];
 }
 
 /**
- * Both changes of a text in one: `{text, clashes}`. Where they touch the same lines in different ways, both stand there between markers, which
- * no configuration can hold: nobody saves them unseen.
+ * Merge two versions of a text and return `{text, clashes}`.
+ *
+ * If both sides changed the same lines differently, both versions appear between conflict markers. The markers are invalid in a
+ * configuration, so they cannot be saved by accident.
  */
 export function mergeText(base, mine, theirs, names) {
   const lines = base.split("\n");
-  const [left, right] = [hunks(base, mine), hunks(base, theirs)];
-  const found = [];
-  let at = 0;
+  const [left, right] = [diffHunks(base, mine), diffHunks(base, theirs)];
+  const result = [];
+  let position = 0;
   let clashes = 0;
   while (left.length || right.length) {
     const start = Math.min(left[0]?.start ?? Infinity, right[0]?.start ?? Infinity);
     let end = start;
-    const ours = [];
-    const others = [];
-    // Hunks that touch are one place: what is put in beside a change may depend on it.
+    const myHunks = [];
+    const theirHunks = [];
+    // Adjacent hunks form one region, because an insertion next to a change may depend on that change.
     for (let grown = true; grown;) {
       grown = false;
-      for (const [from, into] of [[left, ours], [right, others]]) {
+      for (const [from, into] of [[left, myHunks], [right, theirHunks]]) {
         while (from.length && from[0].start <= end) {
           end = Math.max(end, from[0].end);
           into.push(from.shift());
@@ -116,15 +120,15 @@ export function mergeText(base, mine, theirs, names) {
         }
       }
     }
-    found.push(...lines.slice(at, start));
-    const [my, their] = [patched(lines, start, end, ours), patched(lines, start, end, others)];
-    if (!others.length || sameLines(my, their)) found.push(...my);
-    else if (!ours.length) found.push(...their);
+    result.push(...lines.slice(position, start));
+    const [myLines, theirLines] = [applyHunks(lines, start, end, myHunks), applyHunks(lines, start, end, theirHunks)];
+    if (!theirHunks.length || sameLines(myLines, theirLines)) result.push(...myLines);
+    else if (!myHunks.length) result.push(...theirLines);
     else {
       clashes += 1;
-      found.push(`<<<<<<< ${names.mine}`, ...my, "=======", ...their, `>>>>>>> ${names.theirs}`);
+      result.push(`<<<<<<< ${names.mine}`, ...myLines, "=======", ...theirLines, `>>>>>>> ${names.theirs}`);
     }
-    at = end;
+    position = end;
   }
-  return { text: [...found, ...lines.slice(at)].join("\n"), clashes };
+  return { text: [...result, ...lines.slice(position)].join("\n"), clashes };
 }

@@ -1,89 +1,89 @@
-// A form of the options of one section, made from the option model: a control for each, what it takes, and what is wrong with it.
+// A form for the options of one section, generated from the option model. Each option has a control, help text and findings.
 
-import { attr, button, freshId, h, keyed, text } from "../dom.js";
-import { number, t, tOr } from "../strings.js";
+import { attr, button, h, syncChildren, text, uniqueId } from "../dom.js";
+import { formatNumber, t, tOr } from "../strings.js";
 import { findingView } from "./findings.js";
 
-/** What an option takes, in words of the page where the model says it by numbers. */
+/** Describe the values that an option accepts. Numeric ranges are localized. */
 export function valuesText({ form, values }) {
   if (form.control === "choice") return "";
   if (form.control === "lines") return t("configuration.takes-lines");
   if (form.control !== "number") return values;
   const unit = form.unit ? ` ${tOr(`configuration.unit.${form.unit}`, form.unit)}` : "";
-  const range = t("configuration.takes-number", { low: number(form.low), high: number(form.high) }) + unit;
+  const range = t("configuration.takes-number", { low: formatNumber(form.low), high: formatNumber(form.high) }) + unit;
   return form.words.length ? t("configuration.takes-or", { words: form.words.join(", "), range }) : range;
 }
 
-/** One option's control. `value` is "" for an option that is not set. */
+/** The control for one option. `value` is "" if the option is not set. */
 class Field {
   constructor(option, changed) {
-    const id = freshId("option");
+    const id = uniqueId("option");
     const { name, form } = option;
     this.option = option;
-    this.control = control(option, id);
+    this.control = createControl(option, id);
     this.control.addEventListener(form.control === "choice" ? "change" : "input", () => changed(name, this.control.value));
-    // Left empty, a field shows what holds then; in its help that is said once for all.
+    // An empty field shows the default as its placeholder, so the help text does not repeat it.
     this.state = h("span", { class: "option-state" });
-    this.help = h("p", { class: "help", id: `${id}-help` }, helpOf(option));
-    this.faults = h("ul", { class: "faults", id: `${id}-faults` });
+    this.help = h("p", { class: "help", id: `${id}-help` }, helpContent(option));
+    this.findings = h("ul", { class: "faults", id: `${id}-faults` });
     attr(this.control, "aria-describedby", `${id}-help ${id}-faults`);
     this.element = h("div", { class: `option option-${form.control}` },
-      h("label", { for: id }, name), this.state, this.control, this.help, this.faults);
+      h("label", { for: id }, name), this.state, this.control, this.help, this.findings);
   }
 
-  update(value, before, faults, locked) {
+  update(value, before, findings, locked) {
     if (this.control.value !== value) {
-      if (this.option.form.control === "choice") offer(this.control, this.option, value);
+      if (this.option.form.control === "choice") fillChoices(this.control, this.option, value);
       this.control.value = value;
     }
     this.control.disabled = locked;
     const changed = (this.changed = value !== before);
     this.element.classList.toggle("changed", changed);
     this.element.classList.toggle("set", value !== "");
-    text(this.state, changed ? (before === "" ? t("configuration.was-not-set") : t("configuration.was", { value: brief(before) })) : "");
-    attr(this.control, "aria-invalid", faults.some(({ severity }) => severity === "error") ? "true" : null);
-    // A hint that is the note again stands there already.
-    paintFaults(this.faults, faults.map((fault) => (fault.hint === this.option.note ? { ...fault, hint: "" } : fault)));
+    text(this.state, changed ? (before === "" ? t("configuration.was-not-set") : t("configuration.was", { value: truncate(before) })) : "");
+    attr(this.control, "aria-invalid", findings.some(({ severity }) => severity === "error") ? "true" : null);
+    // Omit a hint that only repeats the option's note.
+    paintFindings(this.findings, findings.map((finding) => (finding.hint === this.option.note ? { ...finding, hint: "" } : finding)));
   }
 }
 
-const brief = (value) => (value.length > 40 ? `${value.slice(0, 40)}…` : value);
+const truncate = (value) => (value.length > 40 ? `${value.slice(0, 40)}…` : value);
 
-function control(option, id) {
-  const { name, form, default: otherwise } = option;
+function createControl(option, id) {
+  const { name, form, default: defaultValue } = option;
   const attributes = { id, name, autocomplete: "off", spellcheck: "false" };
   if (form.control === "choice") {
     const element = h("select", attributes);
-    offer(element, option, "");
+    fillChoices(element, option, "");
     return element;
   }
-  const placeholder = otherwise || t("configuration.not-set");
+  const placeholder = defaultValue || t("configuration.not-set");
   if (form.control === "lines") return h("textarea", { ...attributes, rows: 2, placeholder, spellcheck: "true" });
   return h("input", { ...attributes, type: "text", placeholder, inputmode: form.control === "number" && !form.words.length ? "numeric" : null });
 }
 
-/** The words of a choice; what stands there already is one of them, whatever the model says of it. */
-function offer(element, { form, default: otherwise }, value) {
+/** Fill a select element with an option's choices. The current value is always included, even if the model does not list it. */
+function fillChoices(element, { form, default: defaultValue }, value) {
   const words = value && !form.words.includes(value) ? [...form.words, value] : form.words;
-  const nothing = otherwise ? t("configuration.default", { value: otherwise }) : t("configuration.not-set");
-  element.replaceChildren(h("option", { value: "" }, nothing), ...words.map((word) => h("option", { value: word }, word)));
+  const unsetLabel = defaultValue ? t("configuration.default", { value: defaultValue }) : t("configuration.not-set");
+  element.replaceChildren(h("option", { value: "" }, unsetLabel), ...words.map((word) => h("option", { value: word }, word)));
 }
 
-function helpOf(option) {
+function helpContent(option) {
   const parts = [valuesText(option), option.required && t("configuration.required"), option.since && t("configuration.since", { version: option.since })];
-  const said = parts.filter(Boolean).join(" · ");
-  // The notes come from the agent, in English.
-  return [said, said && option.note ? " · " : "", option.note ? h("span", { lang: "en" }, option.note) : null].filter(Boolean);
+  const summary = parts.filter(Boolean).join(" · ");
+  // Notes come from the agent and are in English.
+  return [summary, summary && option.note ? " · " : "", option.note ? h("span", { lang: "en" }, option.note) : null].filter(Boolean);
 }
 
-/** The faults at a place: `{severity, message, hint}`; `href` leads to the conflict that is one. */
-export function paintFaults(list, faults) {
-  keyed(list, faults, ({ severity, message }) => `${severity} ${message}`,
-    (fault) => findingView(fault, fault.href ? [" ", h("a", { href: fault.href }, t("configuration.to-conflict"))] : null));
+/** Update a list of findings (`{severity, message, hint}`). A finding for a conflict has an `href` that links to it. */
+export function paintFindings(list, findings) {
+  syncChildren(list, findings, ({ severity, message }) => `${severity} ${message}`,
+    (finding) => findingView(finding, finding.href ? [" ", h("a", { href: finding.href }, t("configuration.to-conflict"))] : null));
 }
 
-/** The options of one group: those that are set, always in view, and below them the others, folded. */
-class Part {
+/** One group of options. Options that are set are always visible, and the rest are collapsed below them. */
+class OptionGroup {
   constructor(name, level) {
     this.head = h(`h${level}`, { class: "form-head" }, tOr(`configuration.group.${name}`, name));
     const label = this.head.textContent;
@@ -94,11 +94,11 @@ class Part {
     this.element = h("section", { class: "option-part" }, this.head, this.set, this.more);
   }
 
-  /** Take these fields, `{field, first}`, in their places; those that are hidden by a search do not count. */
+  /** Arrange the fields (`{field, first}`) in the visible and collapsed lists. Fields that a search hides are not counted. */
   arrange(fields) {
-    for (const [list, first] of [[this.set, true], [this.rest, false]]) keyed(list, fields.filter((each) => each.first === first), ({ field }) => field.option.name, ({ field }) => field.element);
-    const shown = (first) => fields.filter((each) => each.first === first && !each.field.element.hidden).length;
-    // What was changed and is folded away is told.
+    for (const [list, first] of [[this.set, true], [this.rest, false]]) syncChildren(list, fields.filter((entry) => entry.first === first), ({ field }) => field.option.name, ({ field }) => field.element);
+    const shown = (first) => fields.filter((entry) => entry.first === first && !entry.field.element.hidden).length;
+    // Show how many collapsed options were changed.
     const changed = fields.filter(({ first, field }) => !first && field.changed).length;
     text(this.restHead, [t("configuration.options-rest", { n: shown(false) }), changed && t("configuration.rest-changed", { n: changed })].filter(Boolean).join(" · "));
     attr(this.rest, "aria-label", `${this.head.textContent}: ${this.restHead.textContent}`);
@@ -109,14 +109,16 @@ class Part {
 }
 
 /**
- * The form of a section. `model` is the list of its options; `read()` gives the options as they are wanted, `before()` as they were, both
- * objects; `write(option, value)` takes what is typed; `skip` are options that are asked for elsewhere; `level` is that of the headings.
+ * The form for one section.
+ *
+ * `model` lists the section's options. `read()` returns the edited options and `before()` the saved ones, both as objects. `write(option,
+ * value)` receives the user's input. `skip` lists options that are edited elsewhere. `level` is the heading level.
  */
 export class OptionForm {
   #source;
   #fields = new Map();
-  #parts = new Map();
-  #words = "";
+  #groups = new Map();
+  #searchText = "";
   #order = [];
 
   constructor({ model, read, before, write, skip = [], search = false, level = 3 }) {
@@ -126,63 +128,63 @@ export class OptionForm {
     this.element = h("div", { class: "option-form" });
     if (search) {
       this.search = h("input", { type: "search", class: "search", placeholder: t("configuration.find-option"), "aria-label": t("configuration.find-option"), autocomplete: "off", spellcheck: "false" });
-      this.search.addEventListener("input", () => this.#find(this.search.value));
-      this.element.append(h("div", { class: "row-of-controls" }, this.search, button(t("configuration.unfold"), () => this.#unfold(true), { class: "small quiet" }), button(t("configuration.fold"), () => this.#unfold(false), { class: "small quiet" })));
+      this.search.addEventListener("input", () => this.#setSearch(this.search.value));
+      this.element.append(h("div", { class: "row-of-controls" }, this.search, button(t("configuration.unfold"), () => this.#setExpanded(true), { class: "small quiet" }), button(t("configuration.fold"), () => this.#setExpanded(false), { class: "small quiet" })));
     }
     this.element.append(this.none, this.list);
   }
 
-  /** Bring every control up to date; `faults` are those of the section, `locked` that nothing may be changed. */
-  update(faults, locked) {
+  /** Update every control. `findings` are those of the section. If `locked` is true, the form is read-only. */
+  update(findings, locked) {
     const { model, read, before, write, skip } = this.#source;
-    const [now, was] = [read() ?? {}, before() ?? {}];
-    const known = new Set(model.map(({ name }) => name));
-    const strange = [...new Set([...Object.keys(now), ...Object.keys(was)])].filter((name) => !known.has(name) && !skip.includes(name)).sort();
-    const options = [...model, ...strange.map(unknown)];
+    const [current, saved] = [read() ?? {}, before() ?? {}];
+    const modelNames = new Set(model.map(({ name }) => name));
+    const unknownNames = [...new Set([...Object.keys(current), ...Object.keys(saved)])].filter((name) => !modelNames.has(name) && !skip.includes(name)).sort();
+    const options = [...model, ...unknownNames.map(unknownOption)];
     for (const option of options) {
       if (!this.#fields.has(option.name)) this.#fields.set(option.name, new Field(option, write));
-      this.#fields.get(option.name).update(now[option.name] ?? "", was[option.name] ?? "", faults.filter((fault) => fault.option === option.name), locked);
+      this.#fields.get(option.name).update(current[option.name] ?? "", saved[option.name] ?? "", findings.filter((finding) => finding.option === option.name), locked);
     }
-    // What is set in the configuration is always in view; while something is typed nothing changes its place.
-    this.#order = options.map(({ name, group, required }) => ({ group, field: this.#fields.get(name), first: Boolean(required || name in was || strange.includes(name)) }));
+    // Options that are set in the saved configuration are always visible. Typing never moves a field.
+    this.#order = options.map(({ name, group, required }) => ({ group, field: this.#fields.get(name), first: Boolean(required || name in saved || unknownNames.includes(name)) }));
     this.#arrange();
   }
 
-  /** Put the focus on an option's control. */
+  /** Focus the control of an option. */
   focus(name) {
     const field = this.#fields.get(name);
     if (!field) return false;
-    if (this.search && field.element.hidden) this.#find((this.search.value = ""));
-    const folded = field.element.closest("details");
-    if (folded) folded.open = true;
+    if (this.search && field.element.hidden) this.#setSearch((this.search.value = ""));
+    const details = field.element.closest("details");
+    if (details) details.open = true;
     field.control.focus();
     return true;
   }
 
-  #find(words) {
-    this.#words = words.toLowerCase().replaceAll("_", "-");
+  #setSearch(words) {
+    this.#searchText = words.toLowerCase().replaceAll("_", "-");
     this.#arrange();
-    if (words) this.#unfold(true);
+    if (words) this.#setExpanded(true);
   }
 
-  #unfold(open) {
-    for (const { more } of this.#parts.values()) more.open = open;
+  #setExpanded(open) {
+    for (const { more } of this.#groups.values()) more.open = open;
   }
 
   #arrange() {
-    const words = this.#words.split(/\s+/).filter(Boolean);
+    const words = this.#searchText.split(/\s+/).filter(Boolean);
     for (const { field: { element, option } } of this.#order) {
-      const hay = `${option.name} ${option.note} ${option.values}`.toLowerCase();
-      element.hidden = !words.every((word) => hay.includes(word));
+      const haystack = `${option.name} ${option.note} ${option.values}`.toLowerCase();
+      element.hidden = !words.every((word) => haystack.includes(word));
     }
     const groups = [...new Set(this.#order.map(({ group }) => group))];
-    for (const group of groups) if (!this.#parts.has(group)) this.#parts.set(group, new Part(group, this.#source.level));
-    keyed(this.list, groups, (group) => group, (group) => this.#parts.get(group).element, (_, group) => this.#parts.get(group).arrange(this.#order.filter((each) => each.group === group)));
-    this.none.hidden = groups.some((group) => !this.#parts.get(group).element.hidden);
+    for (const group of groups) if (!this.#groups.has(group)) this.#groups.set(group, new OptionGroup(group, this.#source.level));
+    syncChildren(this.list, groups, (group) => group, (group) => this.#groups.get(group).element, (_, group) => this.#groups.get(group).arrange(this.#order.filter((entry) => entry.group === group)));
+    this.none.hidden = groups.some((group) => !this.#groups.get(group).element.hidden);
   }
 }
 
-/** An option that this version does not know: it is kept, and can be taken away. */
-function unknown(name) {
+/** Return a model for an option that this version does not know. The option is preserved, and the user can remove it. */
+function unknownOption(name) {
   return { name, group: "unknown", form: { control: "text", words: [] }, values: "", default: "", since: "", note: "", required: false, strange: true };
 }

@@ -1,32 +1,32 @@
-// The free-form overrides: a text of its own with a digest of its own, checked by the agent while it is typed.
+// The Overrides tab: free-form text with its own digest, which the agent validates as the user types.
 
 import { write } from "../api.js";
 import { h, text } from "../dom.js";
-import { serially } from "../loaders.js";
-import { said } from "../notices.js";
+import { createLoader } from "../loaders.js";
+import { formatError } from "../notices.js";
 import { t } from "../strings.js";
-import { Editor } from "./editor.js";
-import { paintFaults } from "./option_form.js";
+import { TextEditor } from "./editor.js";
+import { paintFindings } from "./option_form.js";
 
-const TYPING_MS = 300;
+const DEBOUNCE_MS = 300;
 
-export class Overrides {
+export class OverridesTab {
   base = "";
   digest = null;
   #timer = 0;
-  #changed;
+  #onChange;
   #problems = [];
 
   constructor({ app, changed }) {
-    this.#changed = changed;
-    this.editor = new Editor({ label: t("configuration.overrides"), changed: () => this.#typed() });
-    this.check = serially(() => this.#check(), (fault) => this.#unchecked(fault));
+    this.#onChange = changed;
+    this.editor = new TextEditor({ label: t("configuration.overrides"), changed: () => this.#onInput() });
+    this.check = createLoader(() => this.#check(), (error) => this.#onCheckRejected(error));
     this.state = h("p", { class: "muted", role: "status" });
-    this.faults = h("ul", { class: "faults" });
-    this.element = h("div", { class: "part" }, h("p", { class: "muted prose" }, t("configuration.overrides-what")), this.faults, this.editor.element, this.state);
+    this.findings = h("ul", { class: "faults" });
+    this.element = h("div", { class: "part" }, h("p", { class: "muted prose" }, t("configuration.overrides-what")), this.findings, this.editor.element, this.state);
   }
 
-  /** Whether the text is another one than was read. */
+  /** Whether the text differs from the loaded text. */
   get dirty() {
     return this.text !== this.base;
   }
@@ -35,62 +35,62 @@ export class Overrides {
     return this.editor.value;
   }
 
-  /** Errors in the text, as the last check found them. */
+  /** The errors from the last validation. */
   get errors() {
     return this.#problems.filter(({ severity }) => severity === "error");
   }
 
-  /** Put the caret where the first error is. */
+  /** Move the caret to the first error. */
   focus() {
     this.editor.goTo(this.errors[0]?.line || 1, this.errors[0]?.column);
   }
 
-  /** The text as it was read, and what is wanted instead of it: the present text unless another one is given. */
-  rebase(base, digest, wanted = this.dirty ? this.text : base) {
+  /** Set a new base text. The editor shows `edited`, which defaults to the user's text if there are unsaved changes. */
+  rebase(base, digest, edited = this.dirty ? this.text : base) {
     this.base = base;
     this.digest = digest;
-    this.editor.value = wanted;
+    this.editor.value = edited;
     this.check();
   }
 
-  /** Want it as it was. */
+  /** Discard the unsaved changes. */
   clear() {
     this.editor.value = this.base;
     this.check();
   }
 
-  /** What the agent said when it refused the text. */
-  refused(problems) {
+  /** Show the problems for which the agent rejected the text. */
+  showProblems(problems) {
     this.#problems = problems;
     this.editor.findings = problems;
   }
 
-  /** `faults` are those of the document as a whole: what is wrong with the text stands at its lines. */
-  update(faults, locked) {
-    paintFaults(this.faults, faults);
+  /** `findings` apply to the overrides as a whole. Findings in the text are shown at their lines. */
+  update(findings, locked) {
+    paintFindings(this.findings, findings);
     this.editor.locked = locked;
   }
 
-  #typed() {
-    this.#changed();
+  #onInput() {
+    this.#onChange();
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.check(), TYPING_MS);
+    this.#timer = setTimeout(() => this.check(), DEBOUNCE_MS);
   }
 
-  /** The agent will not check this text: what was found in another one says nothing of it. */
-  #unchecked(fault) {
-    this.refused([]);
-    text(this.state, said(fault));
-    this.#changed();
+  /** Handle the agent's refusal to validate this text. Findings for an earlier text no longer apply. */
+  #onCheckRejected(error) {
+    this.showProblems([]);
+    text(this.state, formatError(error));
+    this.#onChange();
   }
 
   async #check() {
     const checked = this.text;
     const { problems } = checked.trim() === "" ? { problems: [] } : (await write("POST", "/v1/overrides/check", { text: checked })).body;
-    if (checked !== this.text) return this.#typed();
+    if (checked !== this.text) return this.#onInput();
     this.#problems = problems;
     this.editor.findings = problems;
     text(this.state, checked.trim() === "" ? "" : problems.length ? t("configuration.lint-found", { n: problems.length }) : t("configuration.lint-clean"));
-    this.#changed();
+    this.#onChange();
   }
 }

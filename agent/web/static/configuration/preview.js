@@ -1,91 +1,91 @@
-// What would be written: for the draft the difference of the files on every node, and what this node's host would get of what is saved.
+// The Preview tab: the file changes that the draft would cause on every node, and the saved changes that this host has yet to apply.
 
 import { get, Problem, write } from "../api.js";
-import { button, fill, h, named } from "../dom.js";
+import { button, fill, h, isolated } from "../dom.js";
 import { diffView, unifiedLines } from "../history/diff.js";
-import { serially } from "../loaders.js";
+import { createLoader } from "../loaders.js";
 import { t } from "../strings.js";
-import { kindsView } from "./findings.js";
+import { findingsView } from "./findings.js";
 
-/** A list with more is folded. */
-const LONG = 8;
-/** In a question, a difference of more lines is folded. */
-const LONG_DIFF = 30;
+/** Longer lists are collapsed. */
+const MAX_LIST_ITEMS = 8;
+/** In the confirmation dialog, diffs with more lines are collapsed. */
+const MAX_DIFF_LINES = 30;
 
-/** Ask what the draft would do: the answer of a dry run, or the Problem that it was refused with. */
-export async function tryOut(parts, { preview = false } = {}) {
+/** Dry-run each write. Return the response body of each, or the Problem that it was rejected with. */
+export async function dryRunWrites(parts, { preview = false } = {}) {
   const query = preview ? { preview: "true" } : {};
-  const found = [];
+  const results = [];
   for (const part of parts) {
     try {
-      found.push((await write(part.method, part.path, { ...part.content, digest: part.digest, dryRun: true, query })).body);
-    } catch (fault) {
-      if (!(fault instanceof Problem)) throw fault;
-      found.push(fault);
+      results.push((await write(part.method, part.path, { ...part.content, digest: part.digest, dryRun: true, query })).body);
+    } catch (error) {
+      if (!(error instanceof Problem)) throw error;
+      results.push(error);
     }
   }
-  return found;
+  return results;
 }
 
-/** A difference of files, file by file, each with a heading of this level. */
+/** Render a diff file by file, each with a heading of the given level. */
 function filesView(diff, level) {
   const files = diff.split(/^(?=--- )/m).filter(Boolean);
-  return files.map((each) => {
-    const [, from = "", to = ""] = /^--- (.*)\n\+\+\+ (.*)$/m.exec(each) ?? [];
+  return files.map((fileDiff) => {
+    const [, from = "", to = ""] = /^--- (.*)\n\+\+\+ (.*)$/m.exec(fileDiff) ?? [];
     const name = to === "/dev/null" ? t("configuration.file-goes", { file: from }) : from === "/dev/null" ? t("configuration.file-comes", { file: to }) : to;
-    return h("section", { class: "file" }, h(`h${level}`, { class: "file-name mono" }, name), diffView(unifiedLines(each)));
+    return h("section", { class: "file" }, h(`h${level}`, { class: "file-name mono" }, name), diffView(unifiedLines(fileDiff)));
   });
 }
 
-/** A list under its title; a long one is folded. */
-function lines(title, items) {
+/** Render a titled list. A long list is collapsed. */
+function titledList(title, items) {
   if (!items.length) return null;
   const list = h("ul", { class: "plain-list" }, items.map((item) => h("li", {}, item)));
-  if (items.length <= LONG) return h("section", {}, h("h3", { class: "file-name" }, title), list);
+  if (items.length <= MAX_LIST_ITEMS) return h("section", {}, h("h3", { class: "file-name" }, title), list);
   return h("details", {}, h("summary", { class: "file-name" }, t("configuration.folded", { title, n: items.length })), list);
 }
 
-/** The difference of a node's files; in `brief` a long one is folded. */
+/** Render the diff of a node's files. With `brief`, a long diff is collapsed. */
 function nodeFilesView(diff, brief) {
-  const folded = brief && unifiedLines(diff).length > LONG_DIFF;
-  return folded ? h("details", {}, h("summary", {}, t("configuration.files-change")), filesView(diff, 4)) : filesView(diff, 4);
+  const collapsed = brief && unifiedLines(diff).length > MAX_DIFF_LINES;
+  return collapsed ? h("details", {}, h("summary", {}, t("configuration.files-change")), filesView(diff, 4)) : filesView(diff, 4);
 }
 
-/** Why a dry run was refused; what stands among its problems is not said again above them. */
-function refusalView({ message, hint, problems }) {
-  const said = problems.some((problem) => message.startsWith(problem.message));
-  return [said ? null : h("p", { class: "fault" }, named(message)), said || !hint ? null : h("p", {}, named(hint)), kindsView(problems)];
+/** Render the reason for a rejected dry run. The message is omitted if it repeats one of the listed problems. */
+function rejectionView({ message, hint, problems }) {
+  const isRepeated = problems.some((problem) => message.startsWith(problem.message));
+  return [isRepeated ? null : h("p", { class: "fault" }, isolated(message)), isRepeated || !hint ? null : h("p", {}, isolated(hint)), findingsView(problems)];
 }
 
 function effectView({ preview }, brief) {
   const { append = [], disable = [] } = preview?.allow_list ?? {};
   return [
     ...(preview?.nodes ?? []).map(({ nodes, tools_version: version, diff, skipped }) => h("section", { class: "node-files" },
-      h("h3", {}, named(nodes.join(", ")), " ", h("span", { class: "muted" }, version ? t("configuration.tools", { version }) : t("configuration.tools-unknown"))),
-      kindsView(skipped), diff ? nodeFilesView(diff, brief) : h("p", { class: "muted" }, t("configuration.files-stay")))),
-    lines(t("configuration.allow-list-comes"), append.map((wwid) => h("code", {}, wwid))),
-    lines(t("configuration.allow-list-goes"), disable.map((wwid) => h("code", {}, wwid))),
+      h("h3", {}, isolated(nodes.join(", ")), " ", h("span", { class: "muted" }, version ? t("configuration.tools", { version }) : t("configuration.tools-unknown"))),
+      findingsView(skipped), diff ? nodeFilesView(diff, brief) : h("p", { class: "muted" }, t("configuration.files-stay")))),
+    titledList(t("configuration.allow-list-comes"), append.map((wwid) => h("code", {}, wwid))),
+    titledList(t("configuration.allow-list-goes"), disable.map((wwid) => h("code", {}, wwid))),
   ];
 }
 
-/** What dry runs said: all that is wrong or warned about before all that would be written. */
-export function answersView(answers, { brief = false } = {}) {
-  const refused = answers.filter((answer) => answer instanceof Problem);
-  const taken = answers.filter((answer) => !(answer instanceof Problem));
-  return [...refused.flatMap(refusalView), kindsView(taken.flatMap(({ warnings }) => warnings)), ...taken.flatMap((answer) => effectView(answer, brief))].filter(Boolean);
+/** Render dry-run results: errors and warnings first, then the changes. */
+export function dryRunView(results, { brief = false } = {}) {
+  const refused = results.filter((result) => result instanceof Problem);
+  const accepted = results.filter((result) => !(result instanceof Problem));
+  return [...refused.flatMap(rejectionView), findingsView(accepted.flatMap(({ warnings }) => warnings)), ...accepted.flatMap((result) => effectView(result, brief))].filter(Boolean);
 }
 
-export class Preview {
+export class PreviewTab {
   #parts;
   #active = false;
 
-  /** `parts` gives the writes of the draft: `{method, path, content, digest}`; null if it must be compared with a newer version first. */
+  /** `parts` returns the draft's writes as `{method, path, content, digest}`, or null if the draft must first be merged with a newer version. */
   constructor({ app, parts }) {
     this.#parts = parts;
     this.app = app;
     this.draft = h("div", { class: "answers" });
     this.host = h("div", { class: "answers" });
-    this.load = serially(() => this.#load(), app.failed, () => this.#active);
+    this.load = createLoader(() => this.#load(), app.showError, () => this.#active);
     this.hostTitle = h("h2", {});
     this.element = h("div", { class: "part" },
       h("section", { class: "card previewed" }, h("h2", {}, t("configuration.preview-draft")), this.draft),
@@ -93,7 +93,7 @@ export class Preview {
         h("p", { class: "muted" }, t("configuration.preview-host-what")), this.host));
   }
 
-  /** Whether it is shown: only then it asks. */
+  /** Whether the tab is visible. It only sends requests while it is. */
   set active(active) {
     if (active && !this.#active) this.load();
     this.#active = active;
@@ -108,24 +108,24 @@ export class Preview {
     if (parts === null) fill(this.draft, h("p", { class: "muted" }, t("configuration.preview-moved")));
     else if (!parts.length) fill(this.draft, h("p", { class: "muted" }, t("configuration.preview-nothing")));
     else if (this.app.me?.may_write === false) fill(this.draft, h("p", { class: "muted" }, t("configuration.read-only")));
-    else fill(this.draft, answersView(await tryOut(parts, { preview: true })));
+    else fill(this.draft, dryRunView(await dryRunWrites(parts, { preview: true })));
     this.hostTitle.textContent = t("configuration.preview-host", { node: this.app.me?.node ?? "" });
     fill(this.host, ...this.#hostView(await get("/v1/render")));
   }
 
   #hostView({ diff, skipped, allow_list: list, maps, refused }) {
     const name = (wwid) => h("code", {}, wwid);
-    const said = ({ message, hint }) => named([message, hint].filter(Boolean).join(" · "));
+    const problemText = ({ message, hint }) => isolated([message, hint].filter(Boolean).join(" · "));
     const parts = [
-      kindsView(refused.map((fault) => ({ ...fault, severity: "error" }))),
-      kindsView(skipped),
+      findingsView(refused.map((error) => ({ ...error, severity: "error" }))),
+      findingsView(skipped),
       ...(diff ? filesView(diff, 3) : []),
-      lines(t("configuration.allow-list-comes"), list.append.map(name)),
-      lines(t("configuration.allow-list-goes"), list.disable.map(name)),
-      lines(t("configuration.allow-list-waits"), list.deferred.map(said)),
-      lines(t("configuration.maps-made"), maps.made.map(name)),
-      lines(t("configuration.maps-released"), maps.released.map(name)),
-      lines(t("configuration.maps-renamed"), Object.entries(maps.renamed).map(([, { from, to }]) => named(`${from} → ${to}`))),
+      titledList(t("configuration.allow-list-comes"), list.append.map(name)),
+      titledList(t("configuration.allow-list-goes"), list.disable.map(name)),
+      titledList(t("configuration.allow-list-waits"), list.deferred.map(problemText)),
+      titledList(t("configuration.maps-made"), maps.made.map(name)),
+      titledList(t("configuration.maps-released"), maps.released.map(name)),
+      titledList(t("configuration.maps-renamed"), Object.entries(maps.renamed).map(([, { from, to }]) => isolated(`${from} → ${to}`))),
       !maps.known && h("p", { class: "muted" }, t("configuration.maps-unknown")),
     ].filter(Boolean);
     return parts.length ? parts : [h("p", { class: "muted" }, t("configuration.host-in-sync"))];

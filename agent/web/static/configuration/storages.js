@@ -1,25 +1,25 @@
-// The storages: what each stands on down to the LUN, the nodes that follow from it, how it fares there, and its options.
+// The Storages tab: each storage's dependency chain down to its LUNs, its nodes and their status, and its options.
 
 import { get } from "../api.js";
-import { attr, button, freshId, h, keyed, named, text } from "../dom.js";
-import { serially } from "../loaders.js";
-import { stateWord } from "../multipath/cells.js";
-import { codeText, compare, size, t } from "../strings.js";
+import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
+import { createLoader } from "../loaders.js";
+import { stateLabel } from "../multipath/cells.js";
+import { codeText, compare, formatSize, t } from "../strings.js";
 import { STORAGE, WWID } from "./draft.js";
-import { OptionForm, paintFaults } from "./option_form.js";
+import { OptionForm, paintFindings } from "./option_form.js";
 
-const EVENTS = ["edit", "late-edit", "lun", "cell", "cells", "node", "more", "resumed", "gap"];
-const SAID = 4;
-const MOST_LINKS = 8;
-const NAMED = 8;
+const RELOAD_EVENTS = ["edit", "late-edit", "lun", "cell", "cells", "node", "more", "resumed", "gap"];
+const MAX_OPTIONS_SHOWN = 4;
+const MAX_CHAIN_LUNS = 8;
+const MAX_VOLUMES_SHOWN = 8;
 
-export class Storages {
+export class StoragesTab {
   #draft;
   #model;
   #rows = new Map();
-  #faults = () => [];
+  #findingsFor = () => [];
   #locked = true;
-  #told = new Map();
+  #reports = new Map();
 
   #active = false;
 
@@ -27,22 +27,22 @@ export class Storages {
     this.#draft = draft;
     this.#model = model;
     this.matrix = matrix;
-    this.load = serially(async () => {
+    this.load = createLoader(async () => {
       const { storages } = await get("/v1/storages");
-      this.#told = new Map(storages.map((storage) => [storage.id, storage]));
+      this.#reports = new Map(storages.map((storage) => [storage.id, storage]));
       this.#paint();
-    }, app.failed, () => this.#active);
-    for (const kind of EVENTS) app.live.on(kind, () => this.#active && this.load());
+    }, app.showError, () => this.#active);
+    for (const kind of RELOAD_EVENTS) app.live.on(kind, () => this.#active && this.load());
     this.list = h("ul", { class: "storages" });
     this.none = h("p", { class: "muted" }, t("configuration.no-storages"));
-    const [type, id] = [freshId("type"), freshId("id")];
+    const [type, id] = [uniqueId("type"), uniqueId("id")];
     this.type = h("select", { id: type }, types.map((word) => h("option", { value: word }, word)));
     this.id = h("input", { id, type: "text", autocomplete: "off", spellcheck: "false", maxlength: 100, required: true });
-    this.fault = h("p", { class: "fault", role: "alert", hidden: true });
+    this.error = h("p", { class: "fault", role: "alert", hidden: true });
     this.add = h("form", { class: "card add-form", "aria-label": t("configuration.add-storage") },
       h("label", { class: "field", for: type }, t("configuration.column.type"), this.type),
       h("label", { class: "field", for: id }, t("configuration.column.id"), this.id),
-      h("button", { type: "submit" }, t("configuration.add-storage")), this.fault);
+      h("button", { type: "submit" }, t("configuration.add-storage")), this.error);
     this.add.addEventListener("submit", (event) => {
       event.preventDefault();
       this.#add();
@@ -50,14 +50,14 @@ export class Storages {
     this.element = h("div", { class: "part" }, this.none, this.list, this.add);
   }
 
-  /** Whether it is shown: only then it is kept up to date. */
+  /** Whether the tab is visible. It is only kept up to date while it is. */
   set active(active) {
     if (active && !this.#active) this.load();
     this.#active = active;
   }
 
-  /** Whether something is typed that is in no draft yet. */
-  get typing() {
+  /** Whether there is input that is not in the draft yet. */
+  get hasUnsavedInput() {
     return this.id.value !== "";
   }
 
@@ -65,8 +65,8 @@ export class Storages {
     this.add.reset();
   }
 
-  update(faults, locked) {
-    this.#faults = faults;
+  update(findingsFor, locked) {
+    this.#findingsFor = findingsFor;
     this.#locked = locked;
     this.#paint();
   }
@@ -84,10 +84,10 @@ export class Storages {
   #add() {
     const id = this.id.value.trim();
     const key = STORAGE + id;
-    const there = this.#draft.get(key) !== null;
-    this.fault.hidden = !there;
-    if (there) {
-      text(this.fault, t("configuration.there-already", { name: id }));
+    const exists = this.#draft.get(key) !== null;
+    this.error.hidden = !exists;
+    if (exists) {
+      text(this.error, t("configuration.there-already", { name: id }));
       return;
     }
     this.#draft.put(key, { type: this.type.value });
@@ -97,9 +97,9 @@ export class Storages {
 
   #paint() {
     const keys = this.#draft.keys(STORAGE).sort(compare);
-    const there = new Set(keys);
-    for (const key of this.#rows.keys()) if (!there.has(key)) this.#rows.delete(key);
-    keyed(this.list, keys, (key) => key, (key) => this.#row(key).element, (_, key) => this.#row(key).update(this.#told.get(key.slice(STORAGE.length)), this.#faults(key), this.#locked));
+    const currentKeys = new Set(keys);
+    for (const key of this.#rows.keys()) if (!currentKeys.has(key)) this.#rows.delete(key);
+    syncChildren(this.list, keys, (key) => key, (key) => this.#row(key).element, (_, key) => this.#row(key).update(this.#reports.get(key.slice(STORAGE.length)), this.#findingsFor(key), this.#locked));
     this.none.hidden = keys.length > 0;
     for (const control of this.add.elements) control.disabled = this.#locked;
   }
@@ -115,7 +115,7 @@ class StorageCard {
 
   constructor({ key, draft, model, matrix, paint }) {
     const id = key.slice(STORAGE.length);
-    const heading = freshId("storage");
+    const heading = uniqueId("storage");
     Object.assign(this, { key, draft, model, matrix, id, form: null });
     this.kind = h("span", { class: "muted" });
     this.badge = h("span", { class: "change" });
@@ -128,53 +128,53 @@ class StorageCard {
     this.undo = button(t("configuration.undo"), () => draft.revert(key), { class: "small", "aria-label": t("configuration.undo-of", { name: id }) });
     this.chain = h("ol", { class: "chain", "aria-label": t("configuration.chain") });
     this.nodes = h("ul", { class: "on-nodes", "aria-label": t("configuration.on-nodes") });
-    this.why = h("p", { class: "muted" });
+    this.nodeScope = h("p", { class: "muted" });
     this.reasons = h("ul", { class: "faults", "aria-label": t("configuration.node-reasons") });
-    this.told = h("ul", { class: "plain-list" });
-    this.found = h("details", { class: "node-facts" }, h("summary", {}, t("configuration.node-facts")), this.told);
-    this.said = h("p", { class: "muted said-options" });
-    this.faults = h("ul", { class: "faults" });
+    this.factList = h("ul", { class: "plain-list" });
+    this.facts = h("details", { class: "node-facts" }, h("summary", {}, t("configuration.node-facts")), this.factList);
+    this.optionSummary = h("p", { class: "muted said-options" });
+    this.findings = h("ul", { class: "faults" });
     this.options = h("div", { class: "storage-options", hidden: true });
     this.element = h("li", { class: "card storage", "aria-labelledby": heading },
-      h("header", {}, h("h2", { id: heading }, named(id)), this.kind, this.badge, this.state, h("div", { class: "row-of-controls" }, this.open, this.undo, this.remove)),
-      this.faults, this.chain, h("div", { class: "nodes-line" }, this.why, this.nodes), this.reasons, this.found, this.said, this.options);
+      h("header", {}, h("h2", { id: heading }, isolated(id)), this.kind, this.badge, this.state, h("div", { class: "row-of-controls" }, this.open, this.undo, this.remove)),
+      this.findings, this.chain, h("div", { class: "nodes-line" }, this.nodeScope, this.nodes), this.reasons, this.facts, this.optionSummary, this.options);
   }
 
   toggle(open) {
     this.#open = open;
   }
 
-  update(told, faults, locked) {
+  update(report, findings, locked) {
     const { draft, key } = this;
     const status = draft.status(key);
-    const gone = draft.get(key) === null;
+    const removed = draft.get(key) === null;
     const options = draft.get(key) ?? draft.base.get(key);
-    const open = this.#open && !gone;
+    const open = this.#open && !removed;
     text(this.kind, options.type ?? "");
     attr(this.element, "data-change", status || null);
     text(this.badge, status ? t(`configuration.${status}`) : "");
-    const state = told?.state;
+    const state = report?.state;
     this.state.hidden = !state;
     if (state) {
       attr(this.state, "data-state", state);
       attr(this.state.firstElementChild, "data-state", state);
-      text(this.state.lastElementChild, stateWord(state));
+      text(this.state.lastElementChild, stateLabel(state));
     }
-    paintFaults(this.faults, faults.filter(({ option }) => !open || !option || option === "type"));
-    this.#paintChain(options, told);
-    this.#paintNodes(options, told);
-    const said = Object.entries(options).filter(([name]) => !["type", "nodes", "base", "vgname"].includes(name)).map(([name, value]) => `${name} ${value}`);
-    text(this.said, said.slice(0, SAID).join(" · ") + (said.length > SAID ? ` · ${t("configuration.more-options", { n: said.length - SAID })}` : ""));
-    this.said.hidden = said.length === 0 || open;
+    paintFindings(this.findings, findings.filter(({ option }) => !open || !option || option === "type"));
+    this.#paintChain(options, report);
+    this.#paintNodes(options, report);
+    const optionTexts = Object.entries(options).filter(([name]) => !["type", "nodes", "base", "vgname"].includes(name)).map(([name, value]) => `${name} ${value}`);
+    text(this.optionSummary, optionTexts.slice(0, MAX_OPTIONS_SHOWN).join(" · ") + (optionTexts.length > MAX_OPTIONS_SHOWN ? ` · ${t("configuration.more-options", { n: optionTexts.length - MAX_OPTIONS_SHOWN })}` : ""));
+    this.optionSummary.hidden = optionTexts.length === 0 || open;
     attr(this.open, "aria-expanded", String(open));
-    this.open.disabled = gone;
-    this.remove.hidden = gone || locked;
+    this.open.disabled = removed;
+    this.remove.hidden = removed || locked;
     this.undo.hidden = !status || locked;
     this.options.hidden = !open;
-    if (open) this.#paintForm(options, faults, locked);
+    if (open) this.#paintForm(options, findings, locked);
   }
 
-  #paintForm({ type }, faults, locked) {
+  #paintForm({ type }, findings, locked) {
     if (this.form === null) {
       this.form = new OptionForm({
         model: this.model[type] ?? [], skip: ["type"],
@@ -183,22 +183,22 @@ class StorageCard {
       });
       this.options.append(this.form.element);
     }
-    this.form.update(faults, locked);
+    this.form.update(findings, locked);
   }
 
-  /** From the storage down to the LUNs, with the storage that a LUN is offered by between. */
-  #paintChain(options, told) {
+  /** Render the dependency chain: the storage, the base storage that provides its LUN (if any), and the LUNs. */
+  #paintChain(options, report) {
     const links = [{ key: "own", kind: options.type ?? "", name: options.vgname ?? this.id }];
     const base = /^([^:]+):(.+)$/.exec(options.base ?? "");
     if (base) {
       links.push({ key: "base", kind: this.draft.get(STORAGE + base[1])?.type ?? "?", name: base[1] });
       links.push(this.#lun(base[2]));
     } else {
-      const luns = (told?.luns ?? []).map(({ wwid }) => this.#lun(wwid));
-      links.push(...luns.slice(0, MOST_LINKS));
-      if (luns.length > MOST_LINKS) links.push({ key: "more", kind: "", name: t("configuration.more-luns", { n: luns.length - MOST_LINKS }) });
+      const luns = (report?.luns ?? []).map(({ wwid }) => this.#lun(wwid));
+      links.push(...luns.slice(0, MAX_CHAIN_LUNS));
+      if (luns.length > MAX_CHAIN_LUNS) links.push({ key: "more", kind: "", name: t("configuration.more-luns", { n: luns.length - MAX_CHAIN_LUNS }) });
     }
-    keyed(this.chain, links, ({ key }) => key, () => h("li", {}, h("span", { class: "muted" }), named("")), (item, { key, kind, name, title }) => {
+    syncChildren(this.chain, links, ({ key }) => key, () => h("li", {}, h("span", { class: "muted" }), isolated("")), (item, { key, kind, name, title }) => {
       item.classList.toggle("beside", !base && key !== "own");
       text(item.firstElementChild, kind);
       text(item.lastElementChild, name);
@@ -211,49 +211,49 @@ class StorageCard {
     return { key: wwid, kind: "LUN", name: (this.draft.base.get(key) ?? this.draft.get(key))?.alias || wwid, title: wwid };
   }
 
-  /** The nodes that follow: where the storage is, and of a LUN under it where that is expected. */
-  #paintNodes(options, told) {
-    const nodes = Object.entries(told?.status ?? {});
-    keyed(this.nodes, nodes, ([node]) => node,
-      () => h("li", { class: "state" }, h("span", { class: "mark", "aria-hidden": "true" }), named("")),
+  /** Render the storage's nodes, and the nodes on which its underlying LUN is expected. */
+  #paintNodes(options, report) {
+    const nodes = Object.entries(report?.status ?? {});
+    syncChildren(this.nodes, nodes, ([node]) => node,
+      () => h("li", { class: "state" }, h("span", { class: "mark", "aria-hidden": "true" }), isolated("")),
       (item, [node, { state }]) => {
         attr(item, "data-state", state);
         attr(item.firstElementChild, "data-state", state);
         text(item.lastElementChild, node);
-        attr(item, "title", stateWord(state));
-        attr(item, "aria-label", `${node}: ${stateWord(state)}`);
+        attr(item, "title", stateLabel(state));
+        attr(item, "aria-label", `${node}: ${stateLabel(state)}`);
       });
     this.#paintReasons(nodes);
-    const where = options.nodes ? t("configuration.nodes-named", { nodes: options.nodes.replaceAll(",", ", ") }) : t("configuration.nodes-all");
-    const under = /:(.+)$/.exec(options.base ?? "");
-    const expected = under && this.matrix.get(`multipath.map ${under[1]}`)?.expected;
-    const luns = expected ? t("configuration.lun-expected", { lun: this.#lun(under[1]).name, nodes: expected.join(", ") || t("multipath.nobody") }) : "";
-    text(this.why, [options.disable ? t("configuration.disabled") : where, luns].filter(Boolean).join(" · "));
+    const scope = options.nodes ? t("configuration.nodes-named", { nodes: options.nodes.replaceAll(",", ", ") }) : t("configuration.nodes-all");
+    const baseLun = /:(.+)$/.exec(options.base ?? "");
+    const expected = baseLun && this.matrix.get(`multipath.map ${baseLun[1]}`)?.expected;
+    const luns = expected ? t("configuration.lun-expected", { lun: this.#lun(baseLun[1]).name, nodes: expected.join(", ") || t("multipath.nobody") }) : "";
+    text(this.nodeScope, [options.disable ? t("configuration.disabled") : scope, luns].filter(Boolean).join(" · "));
   }
 
-  /** Why it is not well on a node, and what each node found: its volume group, or its sessions. */
+  /** Render the problems on each node, and each node's volume group or sessions. */
   #paintReasons(nodes) {
     const reasons = nodes.flatMap(([node, { state, reasons: codes, sessions }]) => [
-      ...(codes.length ? [{ severity: "warning", message: `${node}: ${stateWord(state)}: ${codes.map(codeText).join("; ")}` }] : []),
+      ...(codes.length ? [{ severity: "warning", message: `${node}: ${stateLabel(state)}: ${codes.map(codeText).join("; ")}` }] : []),
       ...(sessions?.missing.length ? [{ severity: "warning", message: `${node}: ${t("configuration.portals-missing", { portals: sessions.missing.join(", ") })}` }] : []),
       ...(sessions?.errors ?? []).map(({ message, hint }) => ({ severity: "warning", message: `${node}: ${message}`, hint })),
     ]);
-    paintFaults(this.reasons, reasons);
-    const told = nodes.flatMap(([node, { vg, sessions }]) => [vg && [node, this.#groupText(vg)], sessions && [node, t("configuration.sessions", sessions)]]).filter(Boolean);
-    keyed(this.told, told, ([node]) => node, () => h("li"), (item, [node, what]) => text(item, `${node}: ${what}`));
-    this.found.hidden = told.length === 0;
+    paintFindings(this.reasons, reasons);
+    const facts = nodes.flatMap(([node, { vg, sessions }]) => [vg && [node, this.#volumeGroupText(vg)], sessions && [node, t("configuration.sessions", sessions)]]).filter(Boolean);
+    syncChildren(this.factList, facts, ([node]) => node, () => h("li"), (item, [node, fact]) => text(item, `${node}: ${fact}`));
+    this.facts.hidden = facts.length === 0;
   }
 
-  /** The logical volumes that are active, a few of them by name. */
+  /** Describe the active logical volumes, listing the first few by name. */
   #volumesText(volumes, active, names) {
-    const told = `${names.slice(0, NAMED).join(", ")}${names.length > NAMED ? ", …" : ""}`;
-    return t("configuration.vg-volumes", { n: volumes, active }) + (told && ` (${told})`);
+    const nameList = `${names.slice(0, MAX_VOLUMES_SHOWN).join(", ")}${names.length > MAX_VOLUMES_SHOWN ? ", …" : ""}`;
+    return t("configuration.vg-volumes", { n: volumes, active }) + (nameList && ` (${nameList})`);
   }
 
-  #groupText({ name, size_bytes: bytes, free_bytes: free, missing_pvs: missing, on, volumes, active_volumes: active, active_names: names = [] }) {
+  #volumeGroupText({ name, size_bytes: bytes, free_bytes: free, missing_pvs: missing, on, volumes, active_volumes: active, active_names: names = [] }) {
     return [
       name,
-      bytes && t("configuration.vg-free", { free: size(free), size: size(bytes) }),
+      bytes && t("configuration.vg-free", { free: formatSize(free), size: formatSize(bytes) }),
       on.length && t("configuration.vg-on", { luns: on.map((wwid) => this.#lun(wwid).name).join(", ") }),
       missing && t("configuration.vg-missing", { n: missing }),
       this.#volumesText(volumes, active, names),

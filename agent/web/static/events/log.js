@@ -1,81 +1,81 @@
-// The events that the page holds, by cursor: the newest first of all, the rest of what the agent keeps when it is asked for, and what comes.
+// The page's copy of the event log, keyed by cursor. It loads the newest events first and older ones on demand, and adds live events.
 
 import { get } from "../api.js";
 import { Store } from "../live.js";
-import { serially } from "../loaders.js";
+import { createLoader } from "../loaders.js";
 
-const FIRST = 500;
-const PAGE = 1000;
-/** More than an agent keeps. */
-const MOST = 12_000;
+const INITIAL_LIMIT = 500;
+const PAGE_SIZE = 1000;
+/** More events than an agent retains. */
+const MAX_EVENTS = 12_000;
 
-/** Emits `changed` as any store, once a frame at most, and `read` when the newest were read. */
+/** Emits `changed` like any store, at most once per frame, and `read` after the newest events have loaded. */
 export class EventLog extends Store {
-  /** Whether all that the agent still keeps is here. */
-  whole = false;
+  /** Whether all events that the agent still retains are loaded. */
+  complete = false;
   loaded = false;
   reading = false;
-  /** From here on up everything is held. */
-  #from = Infinity;
+  /** All events from this cursor onward are loaded. */
+  #completeFrom = Infinity;
 
-  constructor(live, failed) {
+  constructor(live, onError) {
     super();
-    this.load = serially(() => this.#newestOnes(), failed);
-    this.loadAll = serially(() => this.#all(), failed);
-    live.on("event", (event) => this.#take(event));
+    this.load = createLoader(() => this.#loadNewest(), onError);
+    this.loadAll = createLoader(() => this.#loadOlder(), onError);
+    live.on("event", (event) => this.#add(event));
   }
 
-  /** The events, newest first. */
+  /** Return the events, newest first. */
   list() {
     return [...this.values()].sort((a, b) => b.cursor - a.cursor);
   }
 
-  #take(event) {
+  #add(event) {
     if (!Number.isSafeInteger(event.cursor)) return;
     this.set(event.cursor, event);
-    if (this.size > MOST) {
-      const oldest = [...this.keys()].sort((a, b) => a - b).slice(0, MOST / 10);
+    if (this.size > MAX_EVENTS) {
+      const oldest = [...this.keys()].sort((a, b) => a - b).slice(0, MAX_EVENTS / 10);
       for (const cursor of oldest) this.delete(cursor);
-      this.#from = oldest.at(-1) + 1;
-      this.whole = false;
+      this.#completeFrom = oldest.at(-1) + 1;
+      this.complete = false;
     }
   }
 
-  /** Read the newest. What is held stays if the newest follow it without a gap; else something was missed, and the list begins anew. */
-  async #newestOnes() {
-    const { events } = await get(`/v1/events?limit=${FIRST}`);
+  /** Load the newest events. Keep the existing events if there is no gap before the new ones. Otherwise, discard them. */
+  async #loadNewest() {
+    const { events } = await get(`/v1/events?limit=${INITIAL_LIMIT}`);
     const first = events[0]?.cursor ?? 0;
-    if (first > this.#from && this.get(first - 1) === undefined) this.forget(first);
-    this.#from = Math.min(this.#from, first);
-    this.whole ||= events.length < FIRST;
+    if (first > this.#completeFrom && this.get(first - 1) === undefined) this.forget(first);
+    this.#completeFrom = Math.min(this.#completeFrom, first);
+    this.complete ||= events.length < INITIAL_LIMIT;
     this.loaded = true;
-    for (const event of events) this.#take(event);
+    for (const event of events) this.#add(event);
     this.replace(this.#entries());
     this.emit("read");
   }
 
-  /** Begin anew, but for what has just come: events below `first` go. */
+  /** Discard the events before the cursor `first`. Events that have just arrived are kept. */
   forget(first = Infinity) {
     this.replace(this.#entries().filter(([cursor]) => cursor >= first));
-    this.#from = Infinity;
-    this.whole = false;
+    this.#completeFrom = Infinity;
+    this.complete = false;
   }
 
-  /** Everything that is kept, from the oldest on up to where everything is here already; held once there is no gap between the two. */
-  async #all() {
-    if (this.whole) return;
+  /** Load all retained events, from the oldest up to those already loaded. They are added only when no gap remains. */
+  async #loadOlder() {
+    if (this.complete) return;
     this.reading = true;
     this.emit("changed", null);
     const older = [];
     try {
       for (let since = 0; ; ) {
-        const { events, next } = await get(`/v1/events?since=${since}&limit=${PAGE}`);
+        const { events, next } = await get(`/v1/events?since=${since}&limit=${PAGE_SIZE}`);
         older.push(...events);
-        if (!events.length || next >= this.#from - 1 || next <= since) break;
+        if (!events.length || next >= this.#completeFrom - 1 || next <= since) break;
         since = next;
       }
-      this.whole = true;
-      for (const event of older) this.#take(event);
+      this.complete = true;
+      for (const event of older) this.#add(event);
     } finally {
       this.reading = false;
       this.replace(this.#entries());

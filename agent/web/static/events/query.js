@@ -1,29 +1,29 @@
-// Which events are shown: pure functions of events and of the parameters in the address.
+// Filtering of events, as pure functions of the events and the URL parameters.
 
 import kinds from "../strings/events.js";
 
-/** The kinds of events by what they are about. */
+/** The event kinds, grouped by subject. */
 export const GROUPS = {};
 for (const [kind, { subject }] of Object.entries(kinds)) (GROUPS[subject] ??= []).push(kind);
 
-/** What the address asks for. A group of kinds stands for all of its kinds. */
+/** Parse the URL parameters into a query. `kind` may be a group, which selects all of its kinds. */
 export function parseQuery({ kind = "", node = "", object = "", q = "" }) {
   return { kind, node, object, text: q };
 }
 
-/** The same as parameters of an address. */
+/** Convert a query to URL parameters. */
 export const formatQuery = ({ kind, node, object, text }) => ({ kind, node, object, q: text });
 
-/** Whether a query leaves anything out. */
-export const filters = ({ kind, node, object, text }) => Boolean(kind || node || object.trim() || text.trim());
+/** Return whether a query has any filter. */
+export const hasFilters = ({ kind, node, object, text }) => Boolean(kind || node || object.trim() || text.trim());
 
-/** The node that an event is about or comes from; empty if none. */
+/** Return the node that an event concerns or originates from, or "" if there is none. */
 export const nodeOf = ({ node, author }) => node ?? author ?? "";
 
-/** What an event is about beside a node: `{type, id}`, types `lun`, `key` and `edit`. */
+/** Return the objects other than nodes that an event concerns, as `{type, id}`. The types are `lun`, `key` and `edit`. */
 export function objectsOf(event) {
-  const found = new Map();
-  const add = (type, id) => typeof id === "string" && id && found.set(`${type} ${id}`, { type, id });
+  const objects = new Map();
+  const add = (type, id) => typeof id === "string" && id && objects.set(`${type} ${id}`, { type, id });
   add("lun", event.wwid);
   if (event.resource_kind === "multipath.map" || event.resource_kind === "nvme.subsystem") add("lun", event.id);
   else add("key", event.id);
@@ -31,32 +31,37 @@ export function objectsOf(event) {
   for (const key of event.keys ?? []) add("key", key);
   add("edit", event.edit);
   for (const edit of event.edits ?? []) add("edit", edit);
-  return [...found.values()];
+  return [...objects.values()];
 }
 
-/** The test whether an event fits. `nameOf` gives a LUN's name, `wordsOf` what is shown, `means` whether a WWID is the object. Every word must be found. */
-export function fits({ kind, node, object, text }, nameOf, wordsOf, means) {
+/**
+ * Return a predicate for the events that match a query. Every search word must occur in the event.
+ *
+ * `nameOf` returns a LUN's name, `textOf` returns an event's displayed text, and `matchesWwid` returns whether a WWID matches the object
+ * filter.
+ */
+export function eventFilter({ kind, node, object, text }, nameOf, textOf, matchesWwid) {
   const kinds = kind && new Set(Object.hasOwn(GROUPS, kind) ? GROUPS[kind] : [kind]);
-  const wanted = object.trim().toLowerCase();
+  const objectText = object.trim().toLowerCase();
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (event) => {
     if (kinds && !kinds.has(event.kind) && !(event.kind === "more" && kinds.has(event.of))) return false;
     if (node && event.node !== node && event.author !== node) return false;
-    if (wanted && !objectsOf(event).some(({ type, id }) => means(id.replace(/^wwid\//, "")) || names(type, id, nameOf).some((name) => name.includes(wanted)))) return false;
+    if (objectText && !objectsOf(event).some(({ type, id }) => matchesWwid(id.replace(/^wwid\//, "")) || searchNames(type, id, nameOf).some((name) => name.includes(objectText)))) return false;
     if (!words.length) return true;
-    const hay = [event.kind, event.message, wordsOf(event), nodeOf(event)].join("\n").toLowerCase();
-    return words.every((word) => hay.includes(word));
+    const haystack = [event.kind, event.message, textOf(event), nodeOf(event)].join("\n").toLowerCase();
+    return words.every((word) => haystack.includes(word));
   };
 }
 
-/** The names of an object, in lower case: a key of a LUN is found by the LUN's alias too. */
-function names(type, id, nameOf) {
+/** Return the lower-case names of an object. The key of a LUN also matches the LUN's alias. */
+function searchNames(type, id, nameOf) {
   const wwid = type === "lun" ? id : id.startsWith("wwid/") ? id.slice("wwid/".length) : null;
   return [id, ...(wwid === null ? [] : [nameOf(wwid)])].map((name) => name.toLowerCase());
 }
 
-/** The state whose look an event has. */
-export function lookOf({ kind, after, states, flapping }) {
+/** Return the state whose visual style an event uses. */
+export function eventStyle({ kind, after, states, flapping }) {
   if (kind === "cells") return Object.keys(states ?? {})[0] ?? "unknown";
   return { "path-lost": "lost", "path-failed": "degraded", "path-back": "healthy",
     "conflict-opened": "degraded", "conflict-changed": "degraded", "late-edit": "degraded",

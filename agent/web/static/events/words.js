@@ -1,100 +1,104 @@
-// What happened, in the page's language, from what an event tells beside its message. An event of a kind that this page does not know, or
-// that lacks something, is told by its message, as its agent wrote it.
+// Localized descriptions of events, built from their structured fields.
+//
+// If an event's kind is unknown or a field is missing, the agent's own message is used instead.
 
 import { keyName } from "../history/keys.js";
-import { who } from "../history/who.js";
-import { stateWord } from "../multipath/cells.js";
-import { codeText, compare, language, number, t, tOr } from "../strings.js";
+import { authorLabel } from "../history/who.js";
+import { stateLabel } from "../multipath/cells.js";
+import { codeText, compare, formatNumber, language, t, tOr } from "../strings.js";
 import kinds from "../strings/events.js";
 
-const PATHS_SAID = 4;
-const NODES_SAID = 4;
-const KEYS_SAID = 3;
+const MAX_PATHS_SHOWN = 4;
+const MAX_NODES_SHOWN = 4;
+const MAX_KEYS_SHOWN = 3;
 
-/** The name of a kind of events; the kind itself if the agent's table has none such. */
+/** Return the localized name of an event kind, or the kind itself if it is unknown. */
 export const kindName = (kind) => (Object.hasOwn(kinds, kind) ? kinds[kind][language].name : kind);
 
-/** An event as `{words, ours}`: its text, and whether it is in the page's language. `names` gives the names of LUNs. */
-export function wordsOf(event, names) {
-  const [form, say] = Object.hasOwn(SAYINGS, event.kind) ? SAYINGS[event.kind] : [{}, sentence];
-  const words = Object.entries(form).every(([name, is]) => is(event[name])) ? say(event, names) : null;
-  return { words: words ?? String(event.message ?? ""), ours: words !== null };
+/** Return `{words, localized}`: the event's text, and whether it is in the page language. `names` looks up LUN names. */
+export function describeEvent(event, names) {
+  const [required, format] = Object.hasOwn(FORMATTERS, event.kind) ? FORMATTERS[event.kind] : [{}, fromTemplate];
+  const words = Object.entries(required).every(([name, isValid]) => isValid(event[name])) ? format(event, names) : null;
+  return { words: words ?? String(event.message ?? ""), localized: words !== null };
 }
 
-/** Where an edit's course has come: the nodes that are not through, and the steps. Those that are stay unnamed: a quick apply leaves no event. */
-export function courseWords({ nodes, steps }) {
-  const having = (state) => [...nodes.keys()].filter((node) => nodes.get(node) === state).sort(compare);
-  const states = [...new Set(nodes.values())].filter((state) => state !== "in-sync").sort().map((state) => `${applyWord(state)}: ${listed(having(state), NODES_SAID)}`);
+/**
+ * Summarize an edit's progress: the unfinished nodes and the number of steps. Finished nodes are not listed, because a fast apply causes no
+ * event.
+ */
+export function describeProgress({ nodes, steps }) {
+  const nodesIn = (state) => [...nodes.keys()].filter((node) => nodes.get(node) === state).sort(compare);
+  const states = [...new Set(nodes.values())].filter((state) => state !== "in-sync").sort().map((state) => `${applyStateLabel(state)}: ${truncatedList(nodesIn(state), MAX_NODES_SHOWN)}`);
   return [...states, t("events.steps", { n: steps.length })].join(" · ");
 }
 
-/** What the agent's table says of an event's kind, with the event's members in it; null if it says nothing, or the event lacks one. */
-function sentence(event, names) {
-  const { number: counted, [language]: { says } = {} } = Object.hasOwn(kinds, event.kind) ? kinds[event.kind] : {};
-  if (!says) return null;
-  const [text, one] = says;
-  const found = (event[counted] === 1 && one) || text;
-  const members = Object.fromEntries([...found.matchAll(/\{(\w+)\}/g)].map(([, name]) => [name, member(event, name, names)]));
-  if (Object.values(members).includes(null) || (counted && !count(event[counted]))) return null;
-  return found.replace(/\{(\w+)\}/g, (_, name) => members[name]) + inBrackets(texts(event.writers) ? event.writers : []);
+/** Fill in the agent's text template for an event's kind. Return null if there is no template or the event is missing a field. */
+function fromTemplate(event, names) {
+  const { number: countField, [language]: { says: templates } = {} } = Object.hasOwn(kinds, event.kind) ? kinds[event.kind] : {};
+  if (!templates) return null;
+  const [text, singular] = templates;
+  const template = (event[countField] === 1 && singular) || text;
+  const fields = Object.fromEntries([...template.matchAll(/\{(\w+)\}/g)].map(([, name]) => [name, formatField(event, name, names)]));
+  if (Object.values(fields).includes(null) || (countField && !isCount(event[countField]))) return null;
+  return template.replace(/\{(\w+)\}/g, (_, name) => fields[name]) + inBrackets(isStringList(event.writers) ? event.writers : []);
 }
 
-/** A member of an event as people read it; null if it is not there, or is of another form. */
-function member(event, name, names) {
+/** Format a field of an event. Return null if the field is missing or has an unexpected type. */
+function formatField(event, name, names) {
   const value = event[name];
-  if (count(value)) return number(value);
-  if (texts(value)) return listed(name === "ids" ? value.map((id) => names.of(id)) : value, PATHS_SAID, event.count);
-  if (!word(value)) return null;
+  if (isCount(value)) return formatNumber(value);
+  if (isStringList(value)) return truncatedList(name === "ids" ? value.map((id) => names.of(id)) : value, MAX_PATHS_SHOWN, event.count);
+  if (!isString(value)) return null;
   return name === "wwid" ? names.of(value) : name === "key" ? keyName(value, names) : value;
 }
 
-const texts = (value) => Array.isArray(value) && value.every((each) => typeof each === "string");
-const word = (value) => typeof value === "string";
-const count = (value) => Number.isInteger(value);
-const counts = (value) => typeof value === "object" && value !== null && Object.values(value).every(count);
+const isStringList = (value) => Array.isArray(value) && value.every((item) => typeof item === "string");
+const isString = (value) => typeof value === "string";
+const isCount = (value) => Number.isInteger(value);
+const isCountMap = (value) => typeof value === "object" && value !== null && Object.values(value).every(isCount);
 
-const nodeWord = (state) => tOr(`node.${state}`, state);
-const applyWord = (state) => tOr(`nodes.apply.${state}`, state);
+const nodeStateLabel = (state) => tOr(`node.${state}`, state);
+const applyStateLabel = (state) => tOr(`nodes.apply.${state}`, state);
 const inBrackets = (list) => (list.length ? ` (${list.join(", ")})` : "");
 
-/** That it is so now and was otherwise, or that it still is so and only the reasons are others. */
-function change(what, wordOf, { before, after }, values) {
-  if (before === after) return t(`events.text.still.${what}`, { ...values, after: wordOf(after) });
-  return t(`events.text.moved.${what}`, { ...values, before: wordOf(before), after: wordOf(after) });
+/** Describe a state transition, or an unchanged state whose reasons have changed. */
+function describeTransition(subject, labelOf, { before, after }, values) {
+  if (before === after) return t(`events.text.still.${subject}`, { ...values, after: labelOf(after) });
+  return t(`events.text.moved.${subject}`, { ...values, before: labelOf(before), after: labelOf(after) });
 }
 
-/** The first of a list, and how many more there are. */
-function listed(list, most, all = list.length) {
-  const left = all - Math.min(most, list.length);
-  return list.slice(0, most).join(", ") + (left > 0 ? t("events.text.and-more", { n: left }) : "");
+/** Join the first items of a list and append the number of remaining items. */
+function truncatedList(list, limit, total = list.length) {
+  const omitted = total - Math.min(limit, list.length);
+  return list.slice(0, limit).join(", ") + (omitted > 0 ? t("events.text.and-more", { n: omitted }) : "");
 }
 
-function resource({ resource_kind: kind, id }, names) {
+function resourceName({ resource_kind: kind, id }, names) {
   if (kind === "multipath.map" || kind === "nvme.subsystem") return t("events.text.lun-name", { lun: names.of(id) });
   return kind === "storage" ? t("history.key.storage/", { id }) : `${kind} ${id}`;
 }
 
-function edit(key) {
-  return [{ author: word, keys: texts, more_keys: count, reason: word }, ({ author, person, keys, more_keys: more, reason }, names) => {
-    const what = listed(keys.map((each) => keyName(each, names)), KEYS_SAID, keys.length + more);
-    return t(key, { author: who({ author, person }), what }) + (reason && `: ${reason}`);
+function editFormatter(key) {
+  return [{ author: isString, keys: isStringList, more_keys: isCount, reason: isString }, ({ author, person, keys, more_keys: more, reason }, names) => {
+    const what = truncatedList(keys.map((item) => keyName(item, names)), MAX_KEYS_SHOWN, keys.length + more);
+    return t(key, { author: authorLabel({ author, person }), what }) + (reason && `: ${reason}`);
   }];
 }
 
-/** By kind: what an event must have for it, each with its test, and what is said. */
-const SAYINGS = {
-  lun: [{ wwid: word, before: word, after: word }, (event, names) => change("lun", stateWord, event, { lun: names.of(event.wwid) })],
-  cell: [{ node: word, id: word, resource_kind: word, before: word, after: word, reasons: texts }, (event, names) =>
-    change("cell", stateWord, event, { what: resource(event, names), node: event.node }) + inBrackets(event.reasons.map(codeText))],
-  cells: [{ node: word, count, states: counts, reasons: texts }, ({ node, count: n, states, reasons }) => {
-    const reading = Object.entries(states).map(([state, each]) => `${number(each)} ${stateWord(state)}`).join(", ");
+/** For each kind, the required fields with their type checks, and the function that formats the event. */
+const FORMATTERS = {
+  lun: [{ wwid: isString, before: isString, after: isString }, (event, names) => describeTransition("lun", stateLabel, event, { lun: names.of(event.wwid) })],
+  cell: [{ node: isString, id: isString, resource_kind: isString, before: isString, after: isString, reasons: isStringList }, (event, names) =>
+    describeTransition("cell", stateLabel, event, { what: resourceName(event, names), node: event.node }) + inBrackets(event.reasons.map(codeText))],
+  cells: [{ node: isString, count: isCount, states: isCountMap, reasons: isStringList }, ({ node, count: n, states, reasons }) => {
+    const reading = Object.entries(states).map(([state, item]) => `${formatNumber(item)} ${stateLabel(state)}`).join(", ");
     return t("events.text.cells", { n, node, reading }) + inBrackets(reasons.map(codeText));
   }],
-  node: [{ node: word, before: word, after: word }, (event) => change("node", nodeWord, event, { node: event.node })],
-  "node-flapping": [{ node: word }, ({ node, flapping }) => t(flapping ? "events.text.flapping" : "events.text.steady", { node })],
-  apply: [{ node: word, before: word, after: word, codes: texts }, (event) =>
-    change("apply", applyWord, event, { node: event.node }) + inBrackets(event.codes.map(codeText))],
-  edit: edit("events.text.edit"),
-  "late-edit": edit("events.text.late-edit"),
-  more: [{ of: word, count }, ({ of, count: n }) => t("events.text.more", { n, kind: kindName(of) })],
+  node: [{ node: isString, before: isString, after: isString }, (event) => describeTransition("node", nodeStateLabel, event, { node: event.node })],
+  "node-flapping": [{ node: isString }, ({ node, flapping }) => t(flapping ? "events.text.flapping" : "events.text.steady", { node })],
+  apply: [{ node: isString, before: isString, after: isString, codes: isStringList }, (event) =>
+    describeTransition("apply", applyStateLabel, event, { node: event.node }) + inBrackets(event.codes.map(codeText))],
+  edit: editFormatter("events.text.edit"),
+  "late-edit": editFormatter("events.text.late-edit"),
+  more: [{ of: isString, count: isCount }, ({ of, count: n }) => t("events.text.more", { n, kind: kindName(of) })],
 };

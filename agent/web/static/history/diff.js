@@ -1,84 +1,88 @@
-// Differences as lines: of two texts, of an edit's options, and as the agent tells them. Pure but for `diffView`.
+// Line diffs: computed from two texts or from an edit's options, or parsed from the agent's unified diff. Only `diffView` uses the DOM.
 
 import { h } from "../dom.js";
 import { t } from "../strings.js";
 
-const CONTEXT = 3;
-const MOST_CELLS = 4_000_000;
-const SIGNS = { "+": "ins", "-": "del" };
+const CONTEXT_LINES = 3;
+const MAX_LCS_CELLS = 4_000_000;
+const TAG_BY_SIGN = { "+": "ins", "-": "del" };
 
-/** `[sign, text]` for each line: " " in both, "-" in the first alone, "+" in the second alone. A longest common subsequence, unless that is too much work. */
+/**
+ * Return `[sign, text]` for each line. The sign is " " for a common line, "-" for a removed line and "+" for an added line.
+ *
+ * This uses a longest common subsequence, unless its table would exceed `MAX_LCS_CELLS`.
+ */
 export function diffLines(before, after) {
   const [a, b] = [before.split("\n"), after.split("\n")];
   let head = 0;
   while (head < a.length && head < b.length && a[head] === b[head]) head += 1;
   let tail = 0;
   while (tail < a.length - head && tail < b.length - head && a[a.length - 1 - tail] === b[b.length - 1 - tail]) tail += 1;
-  const same = (lines) => lines.map((line) => [" ", line]);
-  return [...same(a.slice(0, head)), ...between(a.slice(head, a.length - tail), b.slice(head, b.length - tail)), ...same(a.slice(a.length - tail))];
+  const unchanged = (lines) => lines.map((line) => [" ", line]);
+  return [...unchanged(a.slice(0, head)), ...lcsDiff(a.slice(head, a.length - tail), b.slice(head, b.length - tail)), ...unchanged(a.slice(a.length - tail))];
 }
 
-function between(a, b) {
+function lcsDiff(a, b) {
   const width = b.length + 1;
-  if (a.length * b.length > MOST_CELLS) return [...a.map((line) => ["-", line]), ...b.map((line) => ["+", line])];
-  // longest[i * width + j]: how many lines a from i on and b from j on have in common
+  if (a.length * b.length > MAX_LCS_CELLS) return [...a.map((line) => ["-", line]), ...b.map((line) => ["+", line])];
+  // longest[i * width + j] is the length of the longest common subsequence of a[i:] and b[j:].
   const longest = new Uint32Array((a.length + 1) * width);
   for (let i = a.length - 1; i >= 0; i -= 1) {
     for (let j = b.length - 1; j >= 0; j -= 1) {
       longest[i * width + j] = a[i] === b[j] ? longest[(i + 1) * width + j + 1] + 1 : Math.max(longest[(i + 1) * width + j], longest[i * width + j + 1]);
     }
   }
-  const found = [];
+  const result = [];
   let [i, j] = [0, 0];
   while (i < a.length || j < b.length) {
     if (i < a.length && j < b.length && a[i] === b[j]) {
-      found.push([" ", a[i]]);
+      result.push([" ", a[i]]);
       i += 1;
       j += 1;
     } else if (i < a.length && (j === b.length || longest[(i + 1) * width + j] >= longest[i * width + j + 1])) {
-      found.push(["-", a[i]]);
+      result.push(["-", a[i]]);
       i += 1;
     } else {
-      found.push(["+", b[j]]);
+      result.push(["+", b[j]]);
       j += 1;
     }
   }
-  return found;
+  return result;
 }
 
-/** Lines in both stay only around those that are not; what is left out is one line with the sign "…". */
-export function withContext(lines, around = CONTEXT) {
-  const near = new Array(lines.length).fill(false);
+/** Keep unchanged lines only near changed lines. Each omitted run becomes one line with the sign "…". */
+export function withContext(lines, context = CONTEXT_LINES) {
+  const keep = new Array(lines.length).fill(false);
   lines.forEach(([sign], index) => {
-    if (sign !== " ") near.fill(true, Math.max(0, index - around), index + around + 1);
+    if (sign !== " ") keep.fill(true, Math.max(0, index - context), index + context + 1);
   });
-  // One line alone takes no more room than the word that it is left out.
-  near.forEach((shown, index) => {
-    if (!shown && near[index - 1] !== false && near[index + 1] !== false) near[index] = true;
+  // Do not omit a single line, because the ellipsis would take the same space.
+  keep.forEach((shown, index) => {
+    if (!shown && keep[index - 1] !== false && keep[index + 1] !== false) keep[index] = true;
   });
-  const found = [];
+  const result = [];
   lines.forEach((line, index) => {
-    if (near[index]) found.push(line);
-    else if (found.at(-1)?.[0] !== "…") found.push(["…", ""]);
+    if (keep[index]) result.push(line);
+    else if (result.at(-1)?.[0] !== "…") result.push(["…", ""]);
   });
-  return found;
+  return result;
 }
 
-/** The lines of what an edit did to the options of one key, as the agent tells it. A value of several lines is compared line by line. */
+/** Return the diff lines for an edit's changes to the options of one key. Multi-line values are compared line by line. */
 export function optionLines(options) {
   return options.flatMap(({ option, before, after }) => {
     if (`${before ?? ""}${after ?? ""}`.includes("\n")) {
-      const [was, is] = [before, after].map((value) => (value === null ? "" : String(value).replace(/\n$/, "")));
-      if (before === null) return is.split("\n").map((line) => ["+", line]);
-      if (after === null) return was.split("\n").map((line) => ["-", line]);
-      return withContext(diffLines(was, is));
+      const [oldText, newText] = [before, after].map((value) => (value === null ? "" : String(value).replace(/\n$/, "")));
+      if (before === null) return newText.split("\n").map((line) => ["+", line]);
+      if (after === null) return oldText.split("\n").map((line) => ["-", line]);
+      return withContext(diffLines(oldText, newText));
     }
-    const said = (sign, value) => (value === null ? [] : [[sign, `${option} ${value}`]]);
-    return [...said("-", before), ...said("+", after)];
+    const optionLine = (sign, value) => (value === null ? [] : [[sign, `${option} ${value}`]]);
+    return [...optionLine("-", before), ...optionLine("+", after)];
   });
 }
 
-/** The lines of a unified diff, without its head. */
+/** Parse a unified diff into lines, without its header. */
 export function unifiedLines(diff) {
   return diff
     .split("\n")
@@ -87,8 +91,8 @@ export function unifiedLines(diff) {
     .filter(([sign], index) => sign !== "…" || index > 0);
 }
 
-/** Lines as elements: what goes is `del`, what comes is `ins`, and each line bears its sign. */
+/** Render diff lines with their signs. Removed lines are `<del>` elements and added lines are `<ins>` elements. */
 export function diffView(lines) {
   return h("div", { class: "diff mono", role: "group", "aria-label": t("history.diff") },
-    lines.map(([sign, line]) => h(SIGNS[sign] ?? "span", { class: "line" }, `${sign === "-" ? "−" : sign} ${line.replaceAll("\t", "    ")}`)));
+    lines.map(([sign, line]) => h(TAG_BY_SIGN[sign] ?? "span", { class: "line" }, `${sign === "-" ? "−" : sign} ${line.replaceAll("\t", "    ")}`)));
 }

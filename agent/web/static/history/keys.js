@@ -1,52 +1,52 @@
-// What an edit changed, in words: its keys by the names that people use, and what was done to each.
+// Human-readable labels for edits: their keys, actions, authors and ids.
 
 import { t, tOr } from "../strings.js";
 
 const PREFIXES = ["wwid/", "storage/", "member/", "ack/maintenance/", "ack/_disk/", "ack/_size/", "ack/"];
-const OF_A_LUN = ["wwid/", "ack/_disk/", "ack/_size/"];
-const KEYS_SAID = 3;
+const LUN_PREFIXES = ["wwid/", "ack/_disk/", "ack/_size/"];
+const MAX_KEYS_SHOWN = 3;
 
-/** Whether a key is part of what hosts apply. */
-export const forHosts = (key) => key === "defaults" || key === "overrides" || key.startsWith("wwid/") || key.startsWith("storage/");
+/** Return whether a key belongs to the configuration that hosts apply. */
+export const affectsHosts = (key) => key === "defaults" || key === "overrides" || key.startsWith("wwid/") || key.startsWith("storage/");
 
-/** Whether an edit of these keys can be undone by another edit. */
-export const revertible = (keys) => keys.length > 0 && keys.every((key) => forHosts(key) || key.startsWith("ack/"));
+/** Return whether an edit of these keys can be reverted by another edit. */
+export const isRevertible = (keys) => keys.length > 0 && keys.every((key) => affectsHosts(key) || key.startsWith("ack/"));
 
-/** A key as people say it. */
+/** Return the display name of a key. */
 export function keyName(key, names) {
-  const prefix = PREFIXES.find((each) => key.startsWith(each));
+  const prefix = PREFIXES.find((candidate) => key.startsWith(candidate));
   if (prefix === undefined) return tOr(`history.key.${key}`, key);
   const id = key.slice(prefix.length);
-  return t(`history.key.${prefix}`, { id: OF_A_LUN.includes(prefix) ? names.of(id) : prefix === "ack/" ? pathsOf(id, names) : id });
+  return t(`history.key.${prefix}`, { id: LUN_PREFIXES.includes(prefix) ? names.of(id) : prefix === "ack/" ? acceptedPathsName(id, names) : id });
 }
 
-/** The same of an edit's change: a LUN that it removed, or that has no name now, is called as it was then. */
+/** Return the display name of a change's key. A LUN that the change removed, or that has no alias now, keeps its name from that time. */
 export function changeName({ key, name, action }, names) {
   return keyName(key, { of: (wwid) => (name && (action === "removed" || names.of(wwid) === wwid) ? name : names.of(wwid)) });
 }
 
-/** The node and the LUN whose paths were accepted. */
-function pathsOf(id, names) {
+/** Return the node and LUN name for a key that records accepted paths. */
+function acceptedPathsName(id, names) {
   const slash = id.indexOf("/");
   return `${id.slice(0, slash + 1)}${names.of(id.slice(slash + 1))}`;
 }
 
-/** What was done to a key, in a word. */
-export function actionWord(key, action) {
-  const own = `history.action.${PREFIXES.find((each) => key.startsWith(each))}${action}`;
-  return tOr(own, tOr(`history.action.${action}`, action));
+/** Return the label for the action on a key. */
+export function actionLabel(key, action) {
+  const specificKey = `history.action.${PREFIXES.find((candidate) => key.startsWith(candidate))}${action}`;
+  return tOr(specificKey, tOr(`history.action.${action}`, action));
 }
 
-/** An edit's changes in a line. */
-export function summary({ changes, more_keys: more }, names) {
-  const said = changes.slice(0, KEYS_SAID).map((change) => `${changeName(change, names)} ${actionWord(change.key, change.action)}`);
-  const left = changes.length - said.length + more;
-  if (left > 0) said.push(t("history.more-keys", { n: left }));
-  return said.join(", ");
+/** Summarize an edit's changes in one line. */
+export function summarizeEdit({ changes, more_keys: more }, names) {
+  const parts = changes.slice(0, MAX_KEYS_SHOWN).map((change) => `${changeName(change, names)} ${actionLabel(change.key, change.action)}`);
+  const omitted = changes.length - parts.length + more;
+  if (omitted > 0) parts.push(t("history.more-keys", { n: omitted }));
+  return parts.join(", ");
 }
 
-/** An edit's name with its actor cut short. */
-export function short(edit) {
+/** Return an edit id with the actor abbreviated. */
+export function shortEditId(edit) {
   const [actor, counter] = String(edit).split(":");
   return `${actor.slice(0, 8)}:${counter}`;
 }

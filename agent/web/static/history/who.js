@@ -1,4 +1,4 @@
 // Who made an edit: the person beside the node.
 
-/** `alice@n1`; the node alone where no person is named. */
-export const who = ({ author, person }) => (typeof person === "string" && person ? `${person}@${author}` : author);
+/** Return the author of an edit as `alice@n1`, or only the node if no user is recorded. */
+export const authorLabel = ({ author, person }) => (typeof person === "string" && person ? `${person}@${author}` : author);

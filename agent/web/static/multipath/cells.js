@@ -1,11 +1,11 @@
-// What a cell of the matrix says, in its few characters and for those who hear it, and how grave it is what is worth knowing of it.
+// Text, accessible labels and severity for the cells of the health matrix. A cell is one LUN's status on one node.
 
-import { codeText, compare, isGrave, t, tOr } from "../strings.js";
+import { codeText, compare, isCritical, t, tOr } from "../strings.js";
 
-/** The word for a state; one that this page does not know stands for itself. */
-export const stateWord = (state) => tOr(`state.${state}`, state);
+/** Return the localized label for a state, or the state itself if it is unknown. */
+export const stateLabel = (state) => tOr(`state.${state}`, state);
 
-/** The text of a cell: usable of expected paths. What is not known has no number that could be taken for one. */
+/** Return a cell's text: usable/expected paths. An unknown cell shows no number, which could be mistaken for a current one. */
 export function cellText({ state, usable, expected, reasons }) {
   if (state === "unknown") return "?";
   if (state === "pending") return "…";
@@ -14,24 +14,24 @@ export function cellText({ state, usable, expected, reasons }) {
   return `${usable}/${expected}`;
 }
 
-/** How grave flags are together: "grave", "noted", or "" if there are none. */
-export const gravityOf = (flags) => (flags.length === 0 ? "" : flags.some(isGrave) ? "grave" : "noted");
+/** Return the combined severity of the flags: "grave" if any is critical, otherwise "noted", or "" if there are none. */
+export const flagSeverity = (flags) => (flags.length === 0 ? "" : flags.some(isCritical) ? "grave" : "noted");
 
-/** A cell in words. They hold what is seen of it, by which speech input calls it (WCAG 2.5.3). */
+/** Return a cell's accessible label. It contains the visible text, so that speech input can address the cell (WCAG 2.5.3). */
 export function cellLabel(node, cell) {
   if (cell === undefined) return t("multipath.cell-none", { node });
   const { state, usable, reasons, last, flags } = cell;
-  const values = { node, state: stateWord(state), paths: cellText(cell) };
-  const counted = state !== "unknown" && state !== "pending" && usable !== null;
-  const key = counted ? "multipath.cell-label" : "multipath.cell-label-bare";
-  const said = [t(key, values), ...reasons.map(codeText)];
-  if (onLastPath(cell)) said.push(t("multipath.last-path"));
-  if (last !== null) said.push(t("multipath.cell-last", { state: stateWord(last) }));
-  for (const flag of flags) said.push(state === "unknown" ? t("multipath.last-known", { what: codeText(flag) }) : codeText(flag));
-  return said.join("; ");
+  const values = { node, state: stateLabel(state), paths: cellText(cell) };
+  const hasCount = state !== "unknown" && state !== "pending" && usable !== null;
+  const key = hasCount ? "multipath.cell-label" : "multipath.cell-label-bare";
+  const parts = [t(key, values), ...reasons.map(codeText)];
+  if (onLastPath(cell)) parts.push(t("multipath.last-path"));
+  if (last !== null) parts.push(t("multipath.cell-last", { state: stateLabel(last) }));
+  for (const flag of flags) parts.push(state === "unknown" ? t("multipath.last-known", { what: codeText(flag) }) : codeText(flag));
+  return parts.join("; ");
 }
 
-/** Whether two cells, or two that are not there, say the same. */
+/** Return whether two cells are equal. Either may be undefined. */
 export function sameCell(a, b) {
   if (a === b) return true;
   if (!a || !b || a.state !== b.state || a.usable !== b.usable || a.expected !== b.expected || a.last !== b.last) return false;
@@ -40,35 +40,39 @@ export function sameCell(a, b) {
 
 const sameList = (a, b) => a.length === b.length && a.every((item, index) => item === b[index]);
 
-/** The name of the chip and the filter of the LUNs that have one path left somewhere. It is no state: such a LUN may be healthy. */
+/** The chip and filter for LUNs that have only one path left on some node. This is not a state: such a LUN may be healthy. */
 export const LAST_PATH = "last-path";
 
-/** Whether a cell works by one path alone, whatever is expected of it. */
+/** Return whether a cell works with a single path, regardless of how many are expected. */
 export const onLastPath = ({ state, usable }) => usable === 1 && (state === "degraded" || state === "healthy");
 
-/** The rank of a cell that works with too few paths: their number, an accepted last one after one that is not. Infinity of any other. */
+/** Rank a working cell by its usable paths. An accepted last path ranks after one that is not accepted. Other cells rank as Infinity. */
 export const pathsLeft = (cell) => (cell.state === "degraded" ? cell.usable ?? 0 : onLastPath(cell) ? 1.5 : Infinity);
 
-/** Whether a row cannot wait: the LUN does not work somewhere, or its data is at risk. */
-export const isDown = ({ state, flags }) => state === "failed" || state === "partial" || flags.some(isGrave);
+/** Return whether a row is urgent: the LUN does not work on some node, or its data is at risk. */
+export const isDown = ({ state, flags }) => state === "failed" || state === "partial" || flags.some(isCritical);
 
-/** Whether anything is wrong with a row, or may be. What was accepted is not. */
-export const isWrong = (row) => isDown(row) || !["healthy", "pending", "unused"].includes(row.state);
+/** Return whether a row has, or may have, a problem. Accepted path losses do not count. */
+export const hasProblem = (row) => isDown(row) || !["healthy", "pending", "unused"].includes(row.state);
 
-/** How bad a cell is, the worst the least; among those that work, by the paths that are left. Infinity if it is well. */
-function badness(cell) {
+/** Rank a cell by severity, lowest for the worst. Working cells rank by their remaining paths. A healthy cell ranks as Infinity. */
+function severityRank(cell) {
   const { state, flags } = cell;
   if (state === "failed") return 0;
   if (state === "missing") return 1;
-  if (state !== "unknown" && flags.some(isGrave)) return 2;
+  if (state !== "unknown" && flags.some(isCritical)) return 2;
   if (pathsLeft(cell) < Infinity) return 4 - 1 / (1 + pathsLeft(cell));
   if (state === "healthy" || state === "absent") return Infinity;
   return state === "pending" || state === "unexpected" ? 5 : 4;
 }
 
-/** Where a row is worst, `{node, cell, more}`, `more` being how many other cells are not well; null if all are. `resting` nodes come last. */
-export function worstOf({ cells }, resting) {
-  const unwell = [...cells].filter(([, cell]) => badness(cell) < Infinity);
-  unwell.sort(([a, one], [b, other]) => resting.has(a) - resting.has(b) || badness(one) - badness(other) || compare(a, b));
-  return unwell.length ? { node: unwell[0][0], cell: unwell[0][1], more: unwell.length - 1 } : null;
+/**
+ * Return a row's worst cell as `{node, cell, more}`, or null if all cells are healthy.
+ *
+ * `more` is the number of other unhealthy cells. Nodes in `inMaintenance` rank last.
+ */
+export function worstCell({ cells }, inMaintenance) {
+  const unhealthy = [...cells].filter(([, cell]) => severityRank(cell) < Infinity);
+  unhealthy.sort(([a, cellA], [b, cellB]) => inMaintenance.has(a) - inMaintenance.has(b) || severityRank(cellA) - severityRank(cellB) || compare(a, b));
+  return unhealthy.length ? { node: unhealthy[0][0], cell: unhealthy[0][1], more: unhealthy.length - 1 } : null;
 }

@@ -1,39 +1,39 @@
-// The columns of the nodes: how each is headed, and what its cells come to.
+// The node columns of the grid: their headings and the state counts of their cells.
 
-import { compare, number, t, tOr } from "../strings.js";
-import { stateWord } from "./cells.js";
-import { cellRank, CELL_STATES } from "./query.js";
+import { compare, formatNumber, t, tOr } from "../strings.js";
+import { stateLabel } from "./cells.js";
+import { CELL_STATES, cellRank } from "./query.js";
 
-/** A name of so many characters fits above its column. */
-const FITS = 12;
+/** The longest name, in characters, that fits in a column heading. */
+const MAX_HEADING_LENGTH = 12;
 const SEPARATORS = "-_.:";
 
-/** How many characters, up to a separator, all names begin with. */
-function common(names) {
+/** Return the length of the names' common prefix, cut at a separator. */
+function commonPrefixLength(names) {
   const [first, ...others] = names;
-  let same = 0;
-  while (same < first.length && others.every((name) => name[same] === first[same])) same += 1;
-  while (same > 0 && !SEPARATORS.includes(first[same - 1])) same -= 1;
-  return same;
+  let length = 0;
+  while (length < first.length && others.every((name) => name[length] === first[length])) length += 1;
+  while (length > 0 && !SEPARATORS.includes(first[length - 1])) length -= 1;
+  return length;
 }
 
-const backwards = (name) => [...name].reverse().join("");
+const reversed = (name) => [...name].reverse().join("");
 
-/** Names as heads of columns: where they are long, what all of them begin and end with is left out. The same order. */
+/** Return the names as column headings, in the same order. If any name is long, the common prefix and suffix are omitted. */
 export function shortNames(names) {
-  if (names.length < 2 || names.every((name) => name.length <= FITS)) return names;
-  const begin = common(names);
-  const end = common(names.map((name) => backwards(name.slice(begin))));
-  if (names.some((name) => name.length === begin + end)) return names;
-  return names.map((name) => `${begin ? "…" : ""}${name.slice(begin, name.length - end)}${end ? "…" : ""}`);
+  if (names.length < 2 || names.every((name) => name.length <= MAX_HEADING_LENGTH)) return names;
+  const prefixLength = commonPrefixLength(names);
+  const suffixLength = commonPrefixLength(names.map((name) => reversed(name.slice(prefixLength))));
+  if (names.some((name) => name.length === prefixLength + suffixLength)) return names;
+  return names.map((name) => `${prefixLength ? "…" : ""}${name.slice(prefixLength, name.length - suffixLength)}${suffixLength ? "…" : ""}`);
 }
 
-/** How many cells of each node are in each state. Only rows that are others are counted anew. */
-export class Tallies {
+/** Counts of cells by node and state. The counts are incremental: only changed rows are recounted. */
+export class CellCounts {
   #rows = new Map();
   #counts = new Map();
 
-  /** Count what a store of rows holds now. */
+  /** Update the counts from the current rows of the matrix. */
   follow(matrix) {
     for (const [key, row] of this.#rows) {
       if (matrix.get(key) === row) continue;
@@ -55,7 +55,7 @@ export class Tallies {
     });
   }
 
-  /** Of a node: the rank of its worst cells, their count, how many are not healthy, and how many it has. */
+  /** Return a node's worst cell rank, the number of cells with that rank, the number of unhealthy cells, and the total. */
   of(node) {
     const counts = this.#counts.get(node) ?? [];
     const worst = counts.findIndex((count) => count > 0);
@@ -65,19 +65,21 @@ export class Tallies {
 }
 
 /**
- * A head for each node: the worst of its cells and how many are so; what is healthy needs no attention. `reporters` says of each node how far
- * its word goes, `resting` holds those in maintenance. Gives `{name, short, state, label, count, away, maintenance}` by name.
+ * Return `{name, short, state, label, count, away, maintenance}` for each node's heading, sorted by name.
+ *
+ * A heading shows the node's worst cell state and the number of cells in that state, because healthy cells need no attention. `reporters`
+ * has the freshness of each node's report. `inMaintenance` is the set of nodes in maintenance.
  */
-export function columnsOf(tallies, reporters, resting) {
+export function nodeColumns(cellCounts, reporters, inMaintenance) {
   const names = [...reporters.keys()].sort(compare);
-  const shorts = shortNames(names);
+  const headings = shortNames(names);
   return names.map((name, index) => {
-    const { worst, count, bad, n } = tallies.of(name);
-    const reporter = reporters.get(name).state;
+    const { worst, count, bad, n } = cellCounts.of(name);
+    const freshness = reporters.get(name).state;
     const state = CELL_STATES[worst] ?? "absent";
-    const maintenance = resting.has(name);
-    const said = [t("multipath.node-label", { node: name, state: reporter === "fresh" ? stateWord(state) : tOr(`node.${reporter}`, reporter), bad, n })];
-    if (maintenance) said.push(t("multipath.node-maintenance"));
-    return { name, short: shorts[index], state, label: said.join("; "), count: n ? number(count) : "–", away: reporter !== "fresh", maintenance };
+    const maintenance = inMaintenance.has(name);
+    const labelParts = [t("multipath.node-label", { node: name, state: freshness === "fresh" ? stateLabel(state) : tOr(`node.${freshness}`, freshness), bad, n })];
+    if (maintenance) labelParts.push(t("multipath.node-maintenance"));
+    return { name, short: headings[index], state, label: labelParts.join("; "), count: n ? formatNumber(count) : "–", away: freshness !== "fresh", maintenance };
   });
 }

@@ -1,34 +1,36 @@
-// The place in the grid that the keyboard is at: one stop for the whole grid, the arrow keys within it (ARIA practices, grid pattern).
+// Keyboard navigation in the grid. The grid is a single tab stop, and the arrow keys move within it (ARIA practices, grid pattern).
 
 import { attr } from "../dom.js";
 
 /**
- * The place. `grid` tells where rows are: `element`, `head`, `order` (keys), `columns` (how many), `rowPx`, `indexOf(key)`, `viewOf(key)` (of a row
- * that is made), `reveal(key)` scrolls to a row and makes it, `shows(column)`, `isOpen(key)`, `toggle(key)`.
+ * The keyboard position in the grid.
+ *
+ * `grid` provides `element`, `head`, `order` (the row keys), `columns` (a count), `rowPx`, `indexOf(key)`, `viewOf(key)` (for rendered
+ * rows), `reveal(key)` (scrolls to a row and renders it), `shows(column)`, `isOpen(key)` and `toggle(key)`.
  */
-export class Cursor {
+export class GridCursor {
   #grid;
-  /** The row's key, and null for the header. */
+  /** The key of the current row, or null for the header. */
   #key = null;
   #column = 0;
 
   constructor(grid) {
     this.#grid = grid;
-    grid.element.addEventListener("keydown", (event) => this.#pressed(event));
-    grid.element.addEventListener("focusin", ({ target }) => this.#focused(target));
+    grid.element.addEventListener("keydown", (event) => this.#onKeyDown(event));
+    grid.element.addEventListener("focusin", ({ target }) => this.#onFocusIn(target));
   }
 
   get key() {
     return this.#key;
   }
 
-  /** The rows are others now: if its own is gone it is at the first. */
+  /** Call this after the rows change. If the current row is gone, the cursor moves to the first row. */
   follow() {
     if (this.#key !== null && this.#grid.indexOf(this.#key) === undefined) this.#key = this.#grid.order[0] ?? null;
   }
 
-  /** Make its place the one stop. */
-  rove() {
+  /** Make the current position the grid's only tab stop. */
+  updateTabStop() {
     const { element, head } = this.#grid;
     if (!this.#grid.shows(this.#column)) this.#column = 0;
     for (const old of element.querySelectorAll(".grid-head [tabindex='0'], .grid-row [tabindex='0']")) attr(old, "tabindex", "-1");
@@ -36,7 +38,7 @@ export class Cursor {
     if (target) attr(target, "tabindex", "0");
   }
 
-  /** The element that has the focus when the keyboard is here. */
+  /** Return the element to focus at the current position. */
   #target() {
     if (this.#key === null) return this.#grid.head.children[this.#column]?.firstElementChild ?? null;
     const view = this.#grid.viewOf(this.#key);
@@ -44,28 +46,28 @@ export class Cursor {
     return this.#column === 0 ? view.toggle : view.element.children[this.#column];
   }
 
-  #focused(target) {
+  #onFocusIn(target) {
     const cell = target.closest("[aria-colindex]");
     const row = target.closest(".grid-row, .grid-head");
     if (cell === null || row === null) return;
     this.#key = row.dataset.key ?? null;
     this.#column = [...row.children].indexOf(cell);
-    this.rove();
+    this.updateTabStop();
   }
 
-  #go(index, column) {
+  #moveTo(index, column) {
     const { order, columns } = this.#grid;
     this.#key = index < 0 ? null : order[Math.min(index, order.length - 1)] ?? null;
     this.#column = Math.max(0, Math.min(column, columns - 1));
     if (this.#key !== null) this.#grid.reveal(this.#key);
-    this.rove();
+    this.updateTabStop();
     const target = this.#target();
     target?.focus({ preventScroll: true });
-    this.#intoView(target);
+    this.#scrollIntoView(target);
   }
 
-  /** Scroll sideways so that a cell is not under the first column. */
-  #intoView(target) {
+  /** Scroll horizontally so that the first column does not cover the cell. */
+  #scrollIntoView(target) {
     const cell = target?.closest("[aria-colindex]");
     if (!cell || cell.parentElement.firstElementChild === cell) return;
     const { element } = this.#grid;
@@ -76,14 +78,14 @@ export class Cursor {
     else if (box.right > grid.left + element.clientWidth) element.scrollLeft += box.right - grid.left - element.clientWidth + 4;
   }
 
-  /** The next column that is there, to the right (1) or to the left (-1). */
-  #beside(step) {
+  /** Return the next visible column to the right (1) or left (-1). */
+  #adjacentColumn(step) {
     let column = this.#column + step;
     while (!this.#grid.shows(column)) column += step;
     return column;
   }
 
-  #pressed(event) {
+  #onKeyDown(event) {
     if (event.ctrlKey && !["Home", "End"].includes(event.key)) return;
     if (event.altKey || event.metaKey || event.target.closest(".grid-detail")) return;
     const { element, head, order, columns, rowPx } = this.#grid;
@@ -95,8 +97,8 @@ export class Cursor {
     const moves = {
       ArrowDown: [index + 1, column],
       ArrowUp: [index - 1, column],
-      ArrowRight: [index, this.#beside(1)],
-      ArrowLeft: [index, this.#beside(-1)],
+      ArrowRight: [index, this.#adjacentColumn(1)],
+      ArrowLeft: [index, this.#adjacentColumn(-1)],
       PageDown: [index + page, column],
       PageUp: [Math.max(index < 0 ? -1 : 0, index - page), column],
       Home: event.ctrlKey ? [0, 0] : [index, 0],
@@ -104,7 +106,7 @@ export class Cursor {
     };
     if (Object.hasOwn(moves, event.key)) {
       event.preventDefault();
-      this.#go(...moves[event.key]);
+      this.#moveTo(...moves[event.key]);
     } else if (((event.key === "Enter" || event.key === " ") && key !== null && column > 0) || (event.key === "Escape" && key !== null && this.#grid.isOpen(key))) {
       event.preventDefault();
       this.#grid.toggle(key);

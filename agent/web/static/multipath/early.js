@@ -1,28 +1,28 @@
-// The first answer of the matrix is asked for while the rest of the page is still being loaded: this module needs no other one.
+// Prefetches the matrix while the rest of the page is still loading. For that reason, this module has no imports.
 
-const PATIENCE_MS = 10_000;
-/** What is taken later than this is asked for anew: much may have happened meanwhile. */
-const FRESH_MS = 5000;
+const TIMEOUT_MS = 10_000;
+/** An older prefetched response is discarded, because much may have changed since. */
+const MAX_AGE_MS = 5000;
 
-let asked = location.pathname === "/" && /^(#\/?(multipath.*)?)?$/.test(location.hash) ? ask() : null;
+let pending = location.pathname === "/" && /^(#\/?(multipath.*)?)?$/.test(location.hash) ? prefetch() : null;
 
-async function ask() {
+async function prefetch() {
   try {
-    const response = await fetch("/v1/matrix?brief=true", { cache: "no-store", signal: AbortSignal.timeout(PATIENCE_MS) });
-    return response.ok ? { answer: await response.json(), at: Date.now() } : null;
+    const response = await fetch("/v1/matrix?brief=true", { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+    return response.ok ? { matrix: await response.json(), at: Date.now() } : null;
   } catch {
-    return null; // asked again in the ordinary way, which tells what is wrong
+    return null; // the regular loader retries and reports the error
   }
 }
 
-/** The answer, once; null if there is none, or it was taken. */
-export function early() {
-  const found = asked && fresh(asked);
-  asked = null;
-  return found;
+/** Return a promise of the prefetched matrix, only once. The result is null if there is none or it was already used. */
+export function takePrefetchedMatrix() {
+  const result = pending && unlessExpired(pending);
+  pending = null;
+  return result;
 }
 
-async function fresh(asked) {
-  const found = await asked;
-  return found !== null && Math.abs(Date.now() - found.at) <= FRESH_MS ? found.answer : null;
+async function unlessExpired(request) {
+  const result = await request;
+  return result !== null && Math.abs(Date.now() - result.at) <= MAX_AGE_MS ? result.matrix : null;
 }

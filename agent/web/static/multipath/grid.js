@@ -1,39 +1,42 @@
-// The grid: a row for each LUN, a column for each node, of which only those rows are elements that can be seen.
+// The virtualized grid, with one row per LUN and one column per node. Only rows near the viewport exist as elements.
 //
-// Rows are keyed. A row's element is the same one for as long as the row stays near the view, and changes are written into its cells, so
-// scroll, selection, focus and open rows stay. Rows have one height; an open one has a second element below it whose height is measured.
+// Rows are keyed. A row keeps its element while it stays near the viewport, and updates are written into its cells. This preserves the
+// scroll position, selection, focus and expanded rows. All rows have the same height. An expanded row has a second element below it, whose
+// height is measured.
 
-import { afterPaint, attr, h, named, place, text, visible } from "../dom.js";
+import { afterPaint, attr, escapeInvisible, h, isolated, orderChildren, text } from "../dom.js";
 import { t } from "../strings.js";
-import { Cursor } from "./cursor.js";
-import { Pointer } from "./pointer.js";
-import { FIXED, rowPattern, RowView } from "./row_view.js";
+import { GridCursor } from "./cursor.js";
+import { PointerTracker } from "./pointer.js";
+import { FIXED_COLUMNS, rowTemplate, RowView } from "./row_view.js";
 
 const ROW_PX = 42;
-/** The least heights of its head, and of what stands above it. */
+/** The minimum heights of the grid header and of the content above the grid. */
 const HEAD_PX = 40;
 const ABOVE_PX = 160;
 const OVERSCAN = 5;
-const MOST_FLASHES = 16; // more at once is no news of a cell
+const MAX_FLASHES = 16; // if more cells change together, highlighting them is not informative
 const FLASH_MS = 1200;
-/** The columns before those of the nodes, at their narrowest, as the style has them. */
+/** The minimum total width of the fixed columns. It must match the stylesheet. */
 const FIXED_PX = 300 + 148 + 84 + 110;
-const COLUMN_PX = { least: 66, most: 132, letter: 7.4, edges: 26 };
+const COLUMN_PX = { min: 66, max: 132, letter: 7.4, edges: 26 };
 
-/** Frame cells for a moment. On and off, since what fades is styled and painted anew in every frame. */
+/** Highlight cells briefly. There is no fade, because a fade would be restyled and repainted in every frame. */
 function flash(cells) {
   for (const cell of cells) cell.classList.add("changed");
   setTimeout(() => cells.forEach((cell) => cell.classList.remove("changed")), FLASH_MS);
 }
 
 /**
- * The grid as an element. `rows` gives a row by its key, `openRow(key)` makes the content of a row that opens (`{element, update(row),
- * close()}`), `sorted(column)` is called when a header is used, `moved()` after the open rows changed, and when the pointer has come to rest.
+ * The grid component.
+ *
+ * `rows(key)` returns a row. `openRow(row)` creates the content of an expanded row as `{element, update(row), close()}`. `onSort(column)`
+ * is called when a header is activated. `onSettled()` is called after a row is expanded or collapsed, and when the pointer becomes idle.
  */
 export class Grid {
   #nodes = [];
-  #shorts = new Map();
-  #resting = new Set();
+  #shortNames = new Map();
+  #inMaintenance = new Set();
   #nodesPx = 0;
   #tight = false;
   #order = [];
@@ -42,88 +45,88 @@ export class Grid {
   #open = new Map();
   #heights = [];
   #conflicts = new Map();
-  #pattern = null;
-  #asked = false;
-  /** Rows beside the view that are others now. */
-  #later = new Set();
+  #rowTemplate = null;
+  #renderScheduled = false;
+  /** Changed rows that are rendered but outside the viewport. */
+  #deferredKeys = new Set();
   #printing = false;
-  /** Until rows were painted, only those are made that are seen. */
+  /** Until the first paint, only visible rows are rendered. */
   #painted = false;
-  // Where the view is, as the browser told it: asking for it while rows are written would make it lay them out in between.
-  #top = 0;
-  #view = Math.max(0, innerHeight - ABOVE_PX);
-  #wide = innerWidth;
+  // Cached viewport geometry. Reading it from the DOM while rows are being written would force a layout.
+  #scrollTop = 0;
+  #viewportHeight = Math.max(0, innerHeight - ABOVE_PX);
+  #viewportWidth = innerWidth;
 
-  constructor({ rows, openRow, sorted, moved }) {
+  constructor({ rows, openRow, onSort, onSettled }) {
     this.#rows = rows;
     this.#openRow = openRow;
-    this.#sorted = sorted;
-    this.#moved = moved;
+    this.#onSort = onSort;
+    this.#onSettled = onSettled;
     this.head = h("div", { class: "grid-head", role: "row", "aria-rowindex": 1 });
     this.body = h("div", { class: "grid-body", role: "rowgroup" });
     this.element = h("div", { class: "grid", role: "grid", "aria-label": t("multipath.grid") },
       h("div", { class: "grid-top", role: "rowgroup" }, this.head), this.body);
     this.element.addEventListener("scroll", () => {
-      this.#top = this.element.scrollTop;
-      this.#ask();
+      this.#scrollTop = this.element.scrollTop;
+      this.#scheduleRender();
     }, { passive: true });
-    this.#cursor = new Cursor(this);
-    this.#pointer = new Pointer(this.element, moved);
-    this.element.addEventListener("click", (event) => this.#clicked(event));
+    this.#cursor = new GridCursor(this);
+    this.#pointer = new PointerTracker(this.element, onSettled);
+    this.element.addEventListener("click", (event) => this.#onClick(event));
     this.element.addEventListener("mouseover", ({ target }) => target.matches?.(".cell") && attr(target, "title", target.getAttribute("aria-label")));
     new ResizeObserver(() => {
-      const taller = this.element.clientHeight > this.#view;
-      if (this.#order.length) this.#view = this.element.clientHeight; // it grows with its rows, which would be laid out twice
-      this.#wide = this.element.clientWidth || this.#wide;
-      requestAnimationFrame(() => this.#fit()); // it may take a scroll bar away, which is a new size
-      for (const { element } of this.#open.values()) this.#widen(element);
+      const taller = this.element.clientHeight > this.#viewportHeight;
+      if (this.#order.length) this.#viewportHeight = this.element.clientHeight; // an empty grid grows with its rows, which would be laid out twice
+      this.#viewportWidth = this.element.clientWidth || this.#viewportWidth;
+      requestAnimationFrame(() => this.#fitColumns()); // may remove a scroll bar, which would trigger another resize
+      for (const { element } of this.#open.values()) this.#setDetailWidth(element);
       if (taller) this.render();
     }).observe(this.element);
-    this.#measure = new ResizeObserver(() => this.#layout());
+    this.#detailObserver = new ResizeObserver(() => this.#layout());
     const print = matchMedia("print");
     print.addEventListener("change", () => this.#print(print.matches));
   }
 
   #rows;
   #openRow;
-  #sorted;
-  #moved;
-  #measure;
+  #onSort;
+  #onSettled;
+  #detailObserver;
   #cursor;
   #pointer;
 
-  /** Whether the pointer moves in it or is pressed: then nothing may move. */
-  get aiming() {
-    return this.#pointer.aiming;
+  /** Whether the pointer is moving or pressed in the grid. Rows must not move during that time. */
+  get pointerActive() {
+    return this.#pointer.pointerActive;
   }
 
-  /** Whether a person is at it: then rows keep their places, but for those that are down. */
+  /** Whether the user is working in the grid. If so, rows keep their positions, except for LUNs that are down. */
   get busy() {
     return this.#open.size > 0 || this.element.matches(":hover") || this.element.contains(document.activeElement);
   }
 
-  /** Rows that must stay though they no longer fit: those that are open, and the one with the focus. */
-  get held() {
-    const held = new Set(this.#open.keys());
-    if (this.element.contains(document.activeElement) && this.#cursor.key !== null) held.add(this.#cursor.key);
-    return held;
+  /** The rows that stay visible even if they no longer match the filter: expanded rows and the focused row. */
+  get pinnedKeys() {
+    const pinned = new Set(this.#open.keys());
+    if (this.element.contains(document.activeElement) && this.#cursor.key !== null) pinned.add(this.#cursor.key);
+    return pinned;
   }
 
   get order() {
     return this.#order;
   }
 
-  // -- what the cursor asks --------------------------------------------------------------------------------------------
+  // -- interface for GridCursor ----------------------------------------------------------------------------------------
 
   rowPx = ROW_PX;
 
   get columns() {
-    return FIXED.length + this.#nodes.length;
+    return FIXED_COLUMNS.length + this.#nodes.length;
   }
 
-  /** Whether a column is there, and has not given way to those of the nodes. */
+  /** Return whether a column is visible. Some fixed columns are hidden to make room for the node columns. */
   shows(column) {
-    return !this.#tight || column < 1 || column >= FIXED.length;
+    return !this.#tight || column < 1 || column >= FIXED_COLUMNS.length;
   }
 
   indexOf(key) {
@@ -138,40 +141,40 @@ export class Grid {
     return this.#open.has(key);
   }
 
-  /** Scroll to a row, no further than it takes, and make it. */
+  /** Scroll just far enough to show a row, and render it. */
   reveal(key) {
     const y = this.#offset(this.#index.get(key));
     const { scrollTop, clientHeight } = this.element;
     const head = this.head.offsetHeight;
     if (y < scrollTop) this.element.scrollTop = y;
     else if (y + ROW_PX + head > scrollTop + clientHeight) this.element.scrollTop = y + ROW_PX + head - clientHeight;
-    this.#top = this.element.scrollTop;
+    this.#scrollTop = this.element.scrollTop;
     this.render();
   }
 
-  // -- what is shown ---------------------------------------------------------------------------------------------------
+  // -- content ---------------------------------------------------------------------------------------------------------
 
-  /** The columns of nodes, as `columnsOf` gives them, and by which column the rows are sorted. */
-  setHead(nodes, sort, down) {
+  /** Set the node columns (from `nodeColumns`) and the sort indicator. */
+  setHead(nodes, sort, descending) {
     const names = nodes.map(({ name }) => name);
-    if (names.join("\n") !== this.#nodes.join("\n") || this.#pattern === null) this.#rebuild(nodes);
-    const resting = nodes.filter(({ maintenance }) => maintenance).map(({ name }) => name);
-    if (resting.join("\n") !== [...this.#resting].join("\n")) {
-      this.#resting = new Set(resting);
-      for (const view of this.#views.values()) view.resting = this.#resting;
+    if (names.join("\n") !== this.#nodes.join("\n") || this.#rowTemplate === null) this.#rebuild(nodes);
+    const inMaintenance = nodes.filter(({ maintenance }) => maintenance).map(({ name }) => name);
+    if (inMaintenance.join("\n") !== [...this.#inMaintenance].join("\n")) {
+      this.#inMaintenance = new Set(inMaintenance);
+      for (const view of this.#views.values()) view.inMaintenance = this.#inMaintenance;
     }
     const cells = this.head.children;
-    [...FIXED, ...names.map((name) => `node:${name}`)].forEach((column, index) => {
+    [...FIXED_COLUMNS, ...names.map((name) => `node:${name}`)].forEach((column, index) => {
       const cell = cells[index];
-      const by = column === sort || (column === "name" && sort === "state");
-      attr(cell, "aria-sort", by && sort !== "state" ? (down ? "descending" : "ascending") : index < FIXED.length || by ? "none" : null);
+      const isSortColumn = column === sort || (column === "name" && sort === "state");
+      attr(cell, "aria-sort", isSortColumn && sort !== "state" ? (descending ? "descending" : "ascending") : index < FIXED_COLUMNS.length || isSortColumn ? "none" : null);
     });
     nodes.forEach(({ short, state, label, count, away, maintenance }, index) => {
-      const button = cells[FIXED.length + index].firstElementChild;
+      const button = cells[FIXED_COLUMNS.length + index].firstElementChild;
       const [, tally, badge] = button.children;
-      const seen = [short, count, maintenance && badge.textContent].filter(Boolean).join(" ");
-      attr(button, "aria-label", visible(`${seen}. ${label}`));
-      attr(button, "title", visible(label));
+      const visibleText = [short, count, maintenance && badge.textContent].filter(Boolean).join(" ");
+      attr(button, "aria-label", escapeInvisible(`${visibleText}. ${label}`));
+      attr(button, "title", escapeInvisible(label));
       attr(button, "data-away", away || null);
       attr(button, "data-maintenance", maintenance || null);
       attr(tally, "data-state", state);
@@ -182,34 +185,34 @@ export class Grid {
 
   #rebuild(nodes) {
     this.#nodes = nodes.map(({ name }) => name);
-    this.#shorts = new Map(nodes.map(({ name, short }) => [name, short]));
+    this.#shortNames = new Map(nodes.map(({ name, short }) => [name, short]));
     for (const view of this.#views.values()) view.element.remove();
     this.#views.clear();
     const sorter = (column, content) => h("button", { type: "button", class: "sort", tabindex: -1, "data-column": column }, content);
-    const titles = FIXED.map((column, index) => h("div", { class: `head ${column}`, role: "columnheader", "aria-colindex": index + 1 },
+    const titles = FIXED_COLUMNS.map((column, index) => h("div", { class: `head ${column}`, role: "columnheader", "aria-colindex": index + 1 },
       sorter(column, t(`multipath.column.${column}`))));
-    const heads = nodes.map(({ name, short }, index) => h("div", { class: "head node", role: "columnheader", "aria-colindex": FIXED.length + index + 1 },
-      sorter(`node:${name}`, [named(short, { class: "node-name" }), " ", h("span", { class: "marked tally" }), " ", h("span", { class: "in-maintenance", hidden: true }, t("multipath.maintenance"))])));
+    const heads = nodes.map(({ name, short }, index) => h("div", { class: "head node", role: "columnheader", "aria-colindex": FIXED_COLUMNS.length + index + 1 },
+      sorter(`node:${name}`, [isolated(short, { class: "node-name" }), " ", h("span", { class: "marked tally" }), " ", h("span", { class: "in-maintenance", hidden: true }, t("multipath.maintenance"))])));
     this.head.replaceChildren(...titles, ...heads);
-    this.#pattern = rowPattern(nodes.length);
+    this.#rowTemplate = rowTemplate(nodes.length);
     const longest = Math.max(0, ...nodes.map(({ short }) => short.length));
-    const { least, most, letter, edges } = COLUMN_PX;
+    const { min, max, letter, edges } = COLUMN_PX;
     this.element.style.setProperty("--nodes", nodes.length);
-    const width = Math.min(most, Math.max(least, Math.ceil(longest * letter) + edges));
+    const width = Math.min(max, Math.max(min, Math.ceil(longest * letter) + edges));
     this.element.style.setProperty("--node-width", `${width}px`);
     this.#nodesPx = nodes.length * width;
     attr(this.element, "aria-colcount", this.columns);
-    this.#fit();
+    this.#fitColumns();
   }
 
-  /** Array, size and storages give way before a node has to be scrolled to. */
-  #fit() {
-    this.#tight = FIXED_PX + this.#nodesPx > this.#wide;
+  /** Hide the array, size and storages columns if the node columns would otherwise require scrolling. */
+  #fitColumns() {
+    this.#tight = FIXED_PX + this.#nodesPx > this.#viewportWidth;
     this.element.classList.toggle("tight", this.#tight);
-    this.#cursor.rove();
+    this.#cursor.updateTabStop();
   }
 
-  /** The conflicts that are open: for the key of a row the address where its conflict is ended. */
+  /** Set the open conflicts, as a map from row key to the URL where the conflict can be resolved. */
   setConflicts(addresses) {
     this.#conflicts = addresses;
     for (const [key, view] of this.#views) view.conflict = addresses.get(key);
@@ -225,32 +228,32 @@ export class Grid {
     this.#layout();
   }
 
-  /** These rows are others now, or all if null. Those that are kept beside the view are written in the next frame. */
+  /** Repaint the rows with these keys, or all rows if `keys` is null. Rows outside the viewport are repainted in the next frame. */
   update(keys) {
     const changed = [];
-    const [first, last] = this.#seen();
+    const [first, last] = this.#visibleRange();
     for (const [key, view] of this.#views) {
       if (keys !== null && !keys.has(key)) continue;
       const row = this.#rows(key);
       if (row === undefined) continue;
       const index = this.#index.get(key);
       if (index >= first && index < last) changed.push(...view.paint(row));
-      else this.#later.add(key);
+      else this.#deferredKeys.add(key);
     }
-    if (this.#later.size) this.#ask();
+    if (this.#deferredKeys.size) this.#scheduleRender();
     for (const [key, { content }] of this.#open) {
       const row = this.#rows(key);
       if (row !== undefined && (keys === null || keys.has(key))) content.update(row);
     }
-    if (changed.length > 0 && changed.length <= MOST_FLASHES) flash(changed);
+    if (changed.length > 0 && changed.length <= MAX_FLASHES) flash(changed);
   }
 
-  // -- where it is shown -----------------------------------------------------------------------------------------------
+  // -- layout and scrolling --------------------------------------------------------------------------------------------
 
-  #ask() {
-    if (this.#asked) return;
-    this.#asked = true;
-    requestAnimationFrame(() => this.#renderLater());
+  #scheduleRender() {
+    if (this.#renderScheduled) return;
+    this.#renderScheduled = true;
+    requestAnimationFrame(() => this.#renderDeferred());
   }
 
   #layout() {
@@ -266,55 +269,55 @@ export class Grid {
 
   #offset(index) {
     let extra = 0;
-    for (const [at, height] of this.#heights) if (at < index) extra += height;
+    for (const [openIndex, height] of this.#heights) if (openIndex < index) extra += height;
     return index * ROW_PX + extra;
   }
 
-  #at(pixels) {
+  #indexAt(pixels) {
     let extra = 0;
-    for (const [at, height] of this.#heights) {
-      if (at * ROW_PX + ROW_PX + extra >= pixels) break;
-      extra = Math.min(extra + height, Math.max(extra, pixels - (at + 1) * ROW_PX));
+    for (const [openIndex, height] of this.#heights) {
+      if (openIndex * ROW_PX + ROW_PX + extra >= pixels) break;
+      extra = Math.min(extra + height, Math.max(extra, pixels - (openIndex + 1) * ROW_PX));
     }
     return Math.max(0, Math.floor((pixels - extra) / ROW_PX));
   }
 
-  /** The indices of the first row that can be seen and of the one after the last. */
-  #seen() {
-    return this.#printing ? [0, this.#order.length] : [this.#at(this.#top), this.#at(this.#top + this.#view - HEAD_PX) + 1];
+  /** Return the index of the first visible row and the index after the last. */
+  #visibleRange() {
+    return this.#printing ? [0, this.#order.length] : [this.#indexAt(this.#scrollTop), this.#indexAt(this.#scrollTop + this.#viewportHeight - HEAD_PX) + 1];
   }
 
-  #renderLater() {
-    this.#asked = false;
-    for (const key of this.#later) {
+  #renderDeferred() {
+    this.#renderScheduled = false;
+    for (const key of this.#deferredKeys) {
       const row = this.#rows(key);
       if (row !== undefined) this.#views.get(key)?.paint(row);
     }
-    this.#later.clear();
+    this.#deferredKeys.clear();
     this.render();
   }
 
-  /** Make what can be seen now, and let go of what is far from it. */
+  /** Render the visible rows and remove those far from the viewport. */
   render() {
-    if (this.#pattern === null) return;
-    const [from, to] = this.#seen();
-    const beside = this.#painted ? OVERSCAN : 0;
-    const first = Math.max(0, from - beside);
-    const last = Math.min(this.#order.length, to + beside);
-    const wanted = new Set(this.#order.slice(first, last));
-    for (const key of this.#open.keys()) wanted.add(key);
+    if (this.#rowTemplate === null) return;
+    const [from, to] = this.#visibleRange();
+    const overscan = this.#painted ? OVERSCAN : 0;
+    const first = Math.max(0, from - overscan);
+    const last = Math.min(this.#order.length, to + overscan);
+    const keysToRender = new Set(this.#order.slice(first, last));
+    for (const key of this.#open.keys()) keysToRender.add(key);
     const { key: active } = this.#cursor;
-    if (active !== null && this.#index.has(active)) wanted.add(active);
+    if (active !== null && this.#index.has(active)) keysToRender.add(active);
     for (const [key, view] of this.#views) {
-      if (!wanted.has(key)) {
+      if (!keysToRender.has(key)) {
         view.element.remove();
         this.#views.delete(key);
       }
     }
     const elements = [];
-    for (const key of [...wanted].sort((a, b) => this.#index.get(a) - this.#index.get(b))) {
+    for (const key of [...keysToRender].sort((a, b) => this.#index.get(a) - this.#index.get(b))) {
       const index = this.#index.get(key);
-      const view = this.#views.get(key) ?? this.#make(key);
+      const view = this.#views.get(key) ?? this.#createView(key);
       if (view === null) continue;
       attr(view.element, "aria-rowindex", index + 2);
       const y = this.#offset(index);
@@ -326,24 +329,24 @@ export class Grid {
         elements.push(open.element);
       }
     }
-    place(this.body, elements);
+    orderChildren(this.body, elements);
     if (this.#painted || !this.#views.size) return;
     afterPaint(() => {
       this.#painted = true;
-      this.#ask();
+      this.#scheduleRender();
     });
   }
 
-  #make(key) {
+  #createView(key) {
     const row = this.#rows(key);
     if (row === undefined) return null;
-    const view = new RowView(this.#pattern, this.#nodes, this.#shorts, this.#resting);
+    const view = new RowView(this.#rowTemplate, this.#nodes, this.#shortNames, this.#inMaintenance);
     attr(view.element, "data-key", key);
     view.paint(row);
     if (this.#open.has(key)) view.open = true;
     if (this.#conflicts.has(key)) view.conflict = this.#conflicts.get(key);
     this.#views.set(key, view);
-    if (key === this.#cursor.key) this.#cursor.rove();
+    if (key === this.#cursor.key) this.#cursor.updateTabStop();
     return view;
   }
 
@@ -353,9 +356,9 @@ export class Grid {
     this.render();
   }
 
-  // -- open rows -------------------------------------------------------------------------------------------------------
+  // -- expanded rows ---------------------------------------------------------------------------------------------------
 
-  /** Open a row, or close it. */
+  /** Expand or collapse a row. */
   toggle(key) {
     const row = this.#rows(key);
     if (row === undefined || !this.#index.has(key)) return;
@@ -364,26 +367,26 @@ export class Grid {
     } else {
       const content = this.#openRow(row);
       const element = h("div", { class: "grid-detail", role: "row" },
-        h("div", { class: "grid-detail-cell", role: "gridcell", "aria-colspan": FIXED.length + this.#nodes.length, "aria-label": visible(row.name) }, content.element));
+        h("div", { class: "grid-detail-cell", role: "gridcell", "aria-colspan": FIXED_COLUMNS.length + this.#nodes.length, "aria-label": escapeInvisible(row.name) }, content.element));
       this.#open.set(key, { element, content });
-      this.#widen(element);
+      this.#setDetailWidth(element);
       this.body.append(element);
-      this.#measure.observe(element);
+      this.#detailObserver.observe(element);
       const view = this.#views.get(key);
       if (view) view.open = true;
     }
     this.#layout();
-    this.#moved();
+    this.#onSettled();
   }
 
-  /** The content of an open row is as wide as the view, not as the row: it does not go away sideways with the columns. */
-  #widen(element) {
-    element.firstElementChild.style.width = `${this.#wide}px`;
+  /** Make an expanded row's content as wide as the viewport, so that it does not scroll horizontally with the columns. */
+  #setDetailWidth(element) {
+    element.firstElementChild.style.width = `${this.#viewportWidth}px`;
   }
 
   #close(key) {
     const { element, content } = this.#open.get(key);
-    this.#measure.unobserve(element);
+    this.#detailObserver.unobserve(element);
     content.close();
     element.remove();
     this.#open.delete(key);
@@ -393,17 +396,17 @@ export class Grid {
 
   // -- the mouse -------------------------------------------------------------------------------------------------------
 
-  #clicked(event) {
+  #onClick(event) {
     const sorter = event.target.closest(".sort");
     if (sorter) {
-      this.#sorted(sorter.dataset.column);
+      this.#onSort(sorter.dataset.column);
       return;
     }
     if (event.target.closest("a, .grid-detail")) return;
-    // A click counts for the row on which it began. One of the keyboard has no beginning.
-    const key = (event.detail > 0 && this.#pointer.began) || event.target.closest(".grid-row")?.dataset.key;
-    this.#pointer.began = null;
-    // Who selects text to copy it opens nothing.
+    // A click applies to the row on which the press started. A keyboard click has no press.
+    const key = (event.detail > 0 && this.#pointer.pressedRowKey) || event.target.closest(".grid-row")?.dataset.key;
+    this.#pointer.pressedRowKey = null;
+    // Selecting text must not toggle the row.
     if (key && (event.target.closest("button") || getSelection().isCollapsed)) this.toggle(key);
   }
 }

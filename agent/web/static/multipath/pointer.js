@@ -1,38 +1,38 @@
-// Whether a mouse or a finger is on its way to something in the grid, and on which row it went down.
+// Tracks whether a mouse or finger is moving toward a target in the grid, and the row on which a press started.
 
-/** A mouse that has not moved for so long rests. Longer than it takes to click after one has arrived. */
-const REST_MS = 500;
+/** The pointer is idle after this long without movement. This is longer than a user needs to click after reaching a target. */
+const IDLE_MS = 500;
 
-/** The pointer over `element`. `rested()` is called when it aims no more. */
-export class Pointer {
-  /** The key of the row on which the last press began; null if on none. */
-  began = null;
+/** Tracker for the pointer over `element`. `onIdle()` is called when the pointer becomes idle. */
+export class PointerTracker {
+  /** The key of the row on which the last press started, or null. */
+  pressedRowKey = null;
   #pressed = false;
   #timer = 0;
-  #rested;
+  #onIdle;
 
-  constructor(element, rested) {
-    this.#rested = rested;
-    element.addEventListener("pointermove", ({ buttons }) => this.#stirred(this.#pressed && buttons !== 0), { passive: true });
+  constructor(element, onIdle) {
+    this.#onIdle = onIdle;
+    element.addEventListener("pointermove", ({ buttons }) => this.#onActivity(this.#pressed && buttons !== 0), { passive: true });
     element.addEventListener("pointerdown", ({ target }) => {
-      this.began = target.closest(".grid-row")?.dataset.key ?? null;
-      this.#stirred(true);
+      this.pressedRowKey = target.closest(".grid-row")?.dataset.key ?? null;
+      this.#onActivity(true);
     });
-    // A button may be let go anywhere, and over a menu or another window the page does not hear of it.
-    for (const end of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEventListener(end, () => this.#pressed && this.#stirred(false));
+    // A button can be released anywhere. Over a menu or another window, the page gets no pointerup event.
+    for (const eventName of ["pointerup", "pointercancel", "contextmenu", "blur"]) addEventListener(eventName, () => this.#pressed && this.#onActivity(false));
   }
 
-  /** Whether it moves or is pressed. */
-  get aiming() {
+  /** Whether the pointer is moving or pressed. */
+  get pointerActive() {
     return this.#pressed || this.#timer !== 0;
   }
 
-  #stirred(pressed) {
+  #onActivity(pressed) {
     this.#pressed = pressed;
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
       this.#timer = 0;
-      if (!this.#pressed) this.#rested();
-    }, REST_MS);
+      if (!this.#pressed) this.#onIdle();
+    }, IDLE_MS);
   }
 }

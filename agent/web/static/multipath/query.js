@@ -1,7 +1,7 @@
-// Which rows are shown and in which order: pure functions of rows and of the parameters in the address.
+// Filtering and sorting of matrix rows, as pure functions of the rows and the URL parameters.
 
 import { compare, compareLuns } from "../strings.js";
-import { gravityOf, LAST_PATH } from "./cells.js";
+import { flagSeverity, LAST_PATH } from "./cells.js";
 
 /** The states of a LUN, worst first. */
 export const STATES = ["failed", "partial", "degraded", "unknown", "pending", "healthy", "unused"];
@@ -15,18 +15,18 @@ const NO_CELL = CELL_STATES.length;
 
 const rankOf = (state) => RANK.get(state) ?? RANK.get("unknown");
 
-/** How urgent a row is: 0 is the most. What puts data at risk goes before all; then state, fewest usable paths, and what is to be looked at. */
+/** Rank a row by urgency, with 0 as the most urgent. Data at risk comes first. Then rows rank by state, fewest usable paths, and flags. */
 function urgency({ state, flags, lastPath, fewest = Infinity }) {
-  const gravity = gravityOf(flags);
-  if (gravity === "grave") return 0;
-  const rank = lastPath ? Math.min(rankOf(state), rankOf("degraded")) : rankOf(state); // accepted or not
-  return 2 * (rank * MANY_PATHS + Math.min(fewest, MANY_PATHS - 1)) + (gravity ? 1 : 2);
+  const severity = flagSeverity(flags);
+  if (severity === "grave") return 0;
+  const rank = lastPath ? Math.min(rankOf(state), rankOf("degraded")) : rankOf(state); // even if the last path was accepted
+  return 2 * (rank * MANY_PATHS + Math.min(fewest, MANY_PATHS - 1)) + (severity ? 1 : 2);
 }
 
-/** How severe a cell's state is: 0 is the worst. */
+/** Rank a cell state by severity, with 0 as the worst. */
 export const cellRank = (state) => CELL_RANK.get(state) ?? CELL_RANK.get("unknown");
 
-/** What the address asks for. */
+/** Parse the URL parameters into a query. */
 export function parseQuery(parameters) {
   const sort = parameters.sort ?? "";
   return {
@@ -35,45 +35,49 @@ export function parseQuery(parameters) {
     array: parameters.array ?? "",
     text: parameters.q ?? "",
     sort: sort.replace(/^-/, "") || "state",
-    down: sort.startsWith("-"),
+    descending: sort.startsWith("-"),
   };
 }
 
-/** The same as parameters of an address; what is usual is left out. */
-export function formatQuery({ states, storage, array, text, sort, down }) {
+/** Convert a query to URL parameters. Default values are left empty. */
+export function formatQuery({ states, storage, array, text, sort, descending }) {
   return {
     state: CHOICES.filter((state) => states.has(state)).join(","),
     storage,
     array,
     q: text,
-    sort: sort === "state" && !down ? "" : `${down ? "-" : ""}${sort}`,
+    sort: sort === "state" && !descending ? "" : `${descending ? "-" : ""}${sort}`,
   };
 }
 
-/** Whether a query leaves anything out. */
-export const filters = ({ states, storage, array, text }) => states.size > 0 || Boolean(storage || array || text.trim());
+/** Return whether a query has any filter. */
+export const hasFilters = ({ states, storage, array, text }) => states.size > 0 || Boolean(storage || array || text.trim());
 
-/** The test whether a row fits; `states` are left aside if `anyState`. Every word must be found somewhere, unless the text `means` its WWID. */
-export function fits({ states, storage, array, text }, { anyState = false, means = () => false } = {}) {
+/**
+ * Return a predicate for the rows that match a query.
+ *
+ * `anyState` ignores the state filter. Every search word must occur in the row, unless `matchesWwid` accepts the row's WWID.
+ */
+export function rowFilter({ states, storage, array, text }, { anyState = false, matchesWwid = () => false } = {}) {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return (row) => {
     if (!anyState && states.size && !states.has(RANK.has(row.state) ? row.state : "unknown") && !(row.lastPath && states.has(LAST_PATH))) return false;
     if (storage && !row.storages.includes(storage)) return false;
     if (array && row.array !== array) return false;
-    if (!words.length || means(row.id)) return true;
-    const hay = [row.id, row.alias, row.array, ...row.storages, ...row.cells.keys()].join("\n").toLowerCase();
-    return words.every((word) => hay.includes(word));
+    if (!words.length || matchesWwid(row.id)) return true;
+    const haystack = [row.id, row.alias, row.array, ...row.storages, ...row.cells.keys()].join("\n").toLowerCase();
+    return words.every((word) => haystack.includes(word));
   };
 }
 
-/** The place of each row by name, worked out once for as long as no name changes: comparing words is what sorting costs. */
+/** Rank the rows by name. Callers reuse the result until a name changes, because comparing names dominates the cost of sorting. */
 export function nameRanks(rows) {
   const sorted = [...rows].sort((a, b) => compareLuns([a.alias, a.id], [b.alias, b.id]) || (a.key < b.key ? -1 : 1));
   return new Map(sorted.map((row, rank) => [row.key, rank]));
 }
 
-/** How two rows compare. Whatever is asked for, what is more urgent and then the name decide between equals. */
-export function ordering({ sort, down }, ranks) {
+/** Return a comparator for rows. Ties are broken by urgency and then by name. */
+export function rowComparator({ sort, descending }, ranks) {
   const by = {
     state: () => 0,
     name: (a, b) => ranks.get(a.key) - ranks.get(b.key),
@@ -83,17 +87,17 @@ export function ordering({ sort, down }, ranks) {
   };
   const node = sort.startsWith("node:") ? sort.slice(5) : null;
   const cell = (row) => {
-    const found = row.cells.get(node);
-    return found ? cellRank(found.state) : NO_CELL;
+    const nodeCell = row.cells.get(node);
+    return nodeCell ? cellRank(nodeCell.state) : NO_CELL;
   };
   const first = node !== null ? (a, b) => cell(a) - cell(b) : Object.hasOwn(by, sort) ? by[sort] : by.state;
   const state = (a, b) => urgency(a) - urgency(b);
   const primary = first === by.state ? state : first;
-  const sign = down ? -1 : 1;
+  const sign = descending ? -1 : 1;
   return (a, b) => sign * primary(a, b) || state(a, b) || ranks.get(a.key) - ranks.get(b.key);
 }
 
-/** How many rows are in each state, and on their last path. */
+/** Count the rows in each state, and the rows on their last path. */
 export function countStates(rows) {
   const counts = new Map(CHOICES.map((state) => [state, 0]));
   for (const row of rows) {
@@ -105,21 +109,23 @@ export function countStates(rows) {
 }
 
 /**
- * The order to show when nothing may jump: rows that are shown stay where they are, new ones come where they belong, those that no longer
- * fit go. `stale` says that the rows that stayed would be ordered otherwise now.
+ * Return an order in which no displayed row moves.
+ *
+ * New rows are inserted at their sorted position, and rows that no longer match are removed. `stale` is true if sorting would reorder the
+ * remaining rows.
  */
-export function gentleOrder(shown, sorted) {
-  const wanted = new Set(sorted);
-  const stayed = shown.filter((key) => wanted.has(key));
-  const held = new Set(stayed);
+export function stableOrder(shown, sorted) {
+  const matching = new Set(sorted);
+  const stayed = shown.filter((key) => matching.has(key));
+  const stayedKeys = new Set(stayed);
   const after = new Map();
   let last = null;
   for (const key of sorted) {
-    if (held.has(key)) last = key;
+    if (stayedKeys.has(key)) last = key;
     else after.set(last, [...(after.get(last) ?? []), key]);
   }
   const order = [...(after.get(null) ?? [])];
   for (const key of stayed) order.push(key, ...(after.get(key) ?? []));
-  const kept = sorted.filter((key) => held.has(key));
-  return { order, stale: kept.some((key, index) => key !== stayed[index]) };
+  const resorted = sorted.filter((key) => stayedKeys.has(key));
+  return { order, stale: resorted.some((key, index) => key !== stayed[index]) };
 }

@@ -1,43 +1,46 @@
-// The matrix as the page holds it: brief rows by key, brought up to date by what changed since the version that is held.
+// The page's copy of the health matrix: brief rows by key, updated incrementally with the changes since the loaded version.
 
 import { get } from "../api.js";
 import { Store } from "../live.js";
-import { paced, serially } from "../loaders.js";
+import { createLoader, throttle } from "../loaders.js";
 import { onLastPath, pathsLeft } from "./cells.js";
-import { early } from "./early.js";
+import { takePrefetchedMatrix } from "./early.js";
 
-const MOST_MARKS = 100;
-/** The first change is read at once; those that follow it closely are read together. */
-const PACE_MS = 300;
+const MAX_MARKS = 100;
+/** The first change is loaded immediately. Changes that follow within this interval are loaded together. */
+const THROTTLE_MS = 300;
 const KINDS = new Set(["multipath.map", "nvme.subsystem"]);
 const NONE = Object.freeze([]);
 
-/** What a cell says: `usable` and `expected` may be null, `last` is what was known before a cell that is not known now. */
-function cellOf({ 0: state, 1: usable, 2: expected, 3: reasons = NONE, 4: last = null, 5: flags = NONE }) {
+/** Decode a cell. `usable` and `expected` may be null. `last` is the last known state of a cell that is now unknown. */
+function parseCell({ 0: state, 1: usable, 2: expected, 3: reasons = NONE, 4: last = null, 5: flags = NONE }) {
   return { state, usable, expected, reasons, last, flags };
 }
 
-/** The cells of a row and what they come to. In one pass without lists in between: the first paint waits for tens of thousands. */
-function cellsOf(briefs) {
-  // A map and not an object: a node may be named as something that every object has.
-  const found = { cells: new Map(), lastPath: false, fewest: Infinity, flags: NONE };
+/**
+ * Decode a row's cells and their aggregates. This is one pass without temporary arrays, because the first paint waits for tens of thousands
+ * of cells.
+ */
+function parseCells(briefs) {
+  // Use a Map, because a node name can equal a property of Object.prototype.
+  const result = { cells: new Map(), lastPath: false, fewest: Infinity, flags: NONE };
   for (const node in briefs) {
-    const cell = cellOf(briefs[node]);
-    found.cells.set(node, cell);
-    found.lastPath ||= onLastPath(cell);
-    found.fewest = Math.min(found.fewest, pathsLeft(cell));
-    // What was remarkable of a node that is not heard is no more than its cell's last known state.
-    if (cell.last === null && cell.flags.length) found.flags = [...new Set([...found.flags, ...cell.flags])];
+    const cell = parseCell(briefs[node]);
+    result.cells.set(node, cell);
+    result.lastPath ||= onLastPath(cell);
+    result.fewest = Math.min(result.fewest, pathsLeft(cell));
+    // The flags of an unreachable node are only last known values, so they do not count for the row.
+    if (cell.last === null && cell.flags.length) result.flags = [...new Set([...result.flags, ...cell.flags])];
   }
-  return found;
+  return result;
 }
 
-function rowOf(brief) {
+function parseRow(brief) {
   const array = [brief.vendor, brief.product].filter(Boolean).join(" ");
   const storages = [...new Set(brief.storages ?? [])];
   return {
-    // All that a row says beside its states, to see at once whether any of it is another.
-    about: JSON.stringify([brief.alias, array, brief.size_bytes, brief.configured, storages]),
+    // All metadata of the row, so that one comparison detects any change.
+    fingerprint: JSON.stringify([brief.alias, array, brief.size_bytes, brief.configured, storages]),
     key: `${brief.kind} ${brief.id}`,
     kind: brief.kind,
     id: brief.id,
@@ -51,15 +54,15 @@ function rowOf(brief) {
     state: brief.state,
     since: brief.since,
     sinceBefore: brief.since_before === true,
-    ...cellsOf(brief.cells),
+    ...parseCells(brief.cells),
   };
 }
 
 let marks = 0;
 
-/** The first of the marks for measurements. A page is open for weeks: from time to time all go. */
-function received(version) {
-  marks = (marks + 1) % MOST_MARKS;
+/** Record the first performance mark of an update. A page can stay open for weeks, so all marks are cleared periodically. */
+function markReceived(version) {
+  marks = (marks + 1) % MAX_MARKS;
   if (marks === 0) {
     performance.clearMarks();
     performance.clearMeasures();
@@ -67,62 +70,62 @@ function received(version) {
   performance.mark("matrix-received", { detail: version });
 }
 
-/** The rows by key. Emits `changed` as any store, `nodes` when the nodes or what they are worth changed, `loaded` after the first answer. */
+/** The rows by key. Emits `changed` like any store, `nodes` when the nodes or their freshness change, and `loaded` after the first response. */
 export class Matrix extends Store {
   version = null;
   loaded = false;
-  /** Whether the last try to read it failed. */
+  /** Whether the last load failed. */
   failing = false;
-  /** How far each node's word goes: `{state, age_seconds}` by name. */
+  /** The freshness of each node's report, as `{state, age_seconds}` by name. */
   nodes = new Map();
   #live;
 
-  constructor(live, failed) {
+  constructor(live, onError) {
     super();
     this.#live = live;
-    this.load = serially(() => this.#try(), failed);
-    const soon = paced(() => live.matrixVersion !== this.version && this.load(), PACE_MS);
-    // The stream tells the version whenever it begins, also after a connection was lost.
-    live.on("matrix", ({ version }) => version !== this.version && soon());
+    this.load = createLoader(() => this.#tryLoad(), onError);
+    const throttledLoad = throttle(() => live.matrixVersion !== this.version && this.load(), THROTTLE_MS);
+    // The stream announces the version whenever it connects, including after a lost connection.
+    live.on("matrix", ({ version }) => version !== this.version && throttledLoad());
   }
 
-  async #try() {
+  async #tryLoad() {
     try {
       await this.#load();
       this.failing = false;
-    } catch (fault) {
+    } catch (error) {
       this.failing = true;
-      throw fault;
+      throw error;
     }
   }
 
   async #load() {
     const since = this.version === null ? "" : `&changed_since=${this.version}`;
-    const first = early();
-    const answer = (first && (await first)) ?? (await get(`/v1/matrix?brief=true${since}`));
-    received(answer.version);
-    const rows = answer.resources.filter((brief) => KINDS.has(brief.kind)).map(rowOf);
-    if (since === "" || answer.whole) {
+    const prefetched = takePrefetchedMatrix();
+    const response = (prefetched && (await prefetched)) ?? (await get(`/v1/matrix?brief=true${since}`));
+    markReceived(response.version);
+    const rows = response.resources.filter((brief) => KINDS.has(brief.kind)).map(parseRow);
+    if (since === "" || response.whole) {
       this.replace(rows.map((row) => [row.key, row]));
     } else {
       for (const row of rows) this.set(row.key, row);
-      for (const { kind, id } of answer.gone) this.delete(`${kind} ${id}`);
+      for (const { kind, id } of response.gone) this.delete(`${kind} ${id}`);
     }
-    this.version = answer.version;
-    this.#note(new Map(Object.entries(answer.reporters)));
+    this.version = response.version;
+    this.#setNodes(new Map(Object.entries(response.reporters)));
     if (!this.loaded) {
       this.loaded = true;
       this.emit("loaded");
-      // What was told before anybody listened is not told again.
-      const told = this.#live.matrixVersion ?? answer.version;
-      if (told !== answer.version) this.load();
+      // A version that was announced before this store subscribed is not announced again.
+      const announced = this.#live.matrixVersion ?? response.version;
+      if (announced !== response.version) this.load();
     }
   }
 
-  #note(nodes) {
-    const said = (all) => JSON.stringify([...all].map(([name, { state }]) => [name, state]));
-    const moved = said(nodes) !== said(this.nodes);
+  #setNodes(nodes) {
+    const fingerprint = (all) => JSON.stringify([...all].map(([name, { state }]) => [name, state]));
+    const changed = fingerprint(nodes) !== fingerprint(this.nodes);
     this.nodes = nodes;
-    if (moved) this.emit("nodes");
+    if (changed) this.emit("nodes");
   }
 }

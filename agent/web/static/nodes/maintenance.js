@@ -1,61 +1,61 @@
-// The switch of a node's maintenance: beginning it asks for a reason and an end.
+// The switch for a node's maintenance mode. Turning it on asks for a reason and a duration.
 
 import { segment, write } from "../api.js";
-import { attr, dialog, freshId, h, text } from "../dom.js";
-import { who } from "../history/who.js";
-import { t, time } from "../strings.js";
+import { attr, dialog, h, text, uniqueId } from "../dom.js";
+import { authorLabel } from "../history/who.js";
+import { formatTime, t } from "../strings.js";
 
 const HOUR = 3600;
-/** How long it may last, in seconds; the first is what is chosen if nobody chooses. */
-const LENGTHS = [["4h", 4 * HOUR], ["1h", HOUR], ["1d", 24 * HOUR], ["1w", 7 * 24 * HOUR], ["open", null]];
+/** The available durations, in seconds. The first is the default. */
+const DURATIONS = [["4h", 4 * HOUR], ["1h", HOUR], ["1d", 24 * HOUR], ["1w", 7 * 24 * HOUR], ["open", null]];
 
-export class Maintenance {
+export class MaintenanceSwitch {
   #app;
   #node;
-  #present = null;
+  #current = null;
 
   constructor(app, node) {
     this.#app = app;
     this.#node = node;
-    const label = freshId("maintenance");
+    const label = uniqueId("maintenance");
     this.toggle = h("button", { type: "button", class: "switch", role: "switch", "aria-checked": "false", "aria-labelledby": label, on: { click: () => this.#toggle() } });
-    this.said = h("bdi", { class: "muted" });
-    this.element = h("div", { class: "maintenance" }, this.toggle, h("span", { id: label }, t("nodes.maintenance")), this.said);
+    this.description = h("bdi", { class: "muted" });
+    this.element = h("div", { class: "maintenance" }, this.toggle, h("span", { id: label }, t("nodes.maintenance")), this.description);
   }
 
-  /** `maintenance`: `{reason, since, expires, author, person}` or null; `member` is null for one that has gone. */
+  /** `member.maintenance` is `{reason, since, expires, author, person}` or null. `member` is null if the node has left. */
   update(member) {
-    this.#present = member?.maintenance ?? null;
-    attr(this.toggle, "aria-checked", this.#present ? "true" : "false");
+    this.#current = member?.maintenance ?? null;
+    attr(this.toggle, "aria-checked", this.#current ? "true" : "false");
     this.toggle.disabled = this.#app.me?.may_write === false || member?.state !== "joined";
-    text(this.said, maintenanceText(this.#present) || t("nodes.maintenance.off"));
+    text(this.description, maintenanceText(this.#current) || t("nodes.maintenance.off"));
   }
 
   async #toggle() {
     try {
-      if (this.#present) await this.#write({ on: false });
+      if (this.#current) await this.#write({ on: false });
       else await this.#begin();
-    } catch (fault) {
-      this.#app.failed(fault);
+    } catch (error) {
+      this.#app.showError(error);
     }
   }
 
   async #begin() {
     const reason = h("input", { type: "text", maxlength: 4096, name: "reason", autocomplete: "off" });
-    const length = h("select", { name: "length" }, LENGTHS.map(([name]) => h("option", { value: name }, t(`nodes.maintenance.for.${name}`))));
-    const done = await dialog({
+    const duration = h("select", { name: "length" }, DURATIONS.map(([name]) => h("option", { value: name }, t(`nodes.maintenance.for.${name}`))));
+    const confirmed = await dialog({
       title: t("nodes.maintenance.title", { node: this.#node }),
       content: [
         h("p", {}, t("nodes.maintenance.what")),
         h("label", { class: "field" }, t("nodes.maintenance.reason"), reason),
-        h("label", { class: "field" }, t("nodes.maintenance.length"), length),
+        h("label", { class: "field" }, t("nodes.maintenance.length"), duration),
       ],
       action: t("nodes.maintenance.begin"),
       cancel: t("shell.cancel"),
-      collect: () => ({ on: true, reason: reason.value, expires_seconds: LENGTHS.find(([name]) => name === length.value)[1] }),
+      collect: () => ({ on: true, reason: reason.value, expires_seconds: DURATIONS.find(([name]) => name === duration.value)[1] }),
       confirm: (body) => this.#write(body),
     });
-    if (done) this.toggle.focus();
+    if (confirmed) this.toggle.focus();
   }
 
   async #write(body) {
@@ -64,10 +64,10 @@ export class Maintenance {
   }
 }
 
-/** Why a node is in maintenance and until when, in a line; empty if it is not. */
+/** Describe the reason and the end of a node's maintenance in one line. Return "" if the node is not in maintenance. */
 export function maintenanceText(maintenance) {
   if (!maintenance) return "";
-  const until = maintenance.expires ? t("nodes.maintenance.until", { until: time(maintenance.expires) }) : t("nodes.maintenance.no-end");
-  const by = maintenance.author && t("nodes.maintenance.by", { who: who(maintenance) });
-  return [by, t("nodes.maintenance.since", { since: time(maintenance.since) }), until, maintenance.reason].filter(Boolean).join(" · ");
+  const until = maintenance.expires ? t("nodes.maintenance.until", { until: formatTime(maintenance.expires) }) : t("nodes.maintenance.no-end");
+  const by = maintenance.author && t("nodes.maintenance.by", { who: authorLabel(maintenance) });
+  return [by, t("nodes.maintenance.since", { since: formatTime(maintenance.since) }), until, maintenance.reason].filter(Boolean).join(" · ");
 }

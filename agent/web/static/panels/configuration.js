@@ -1,35 +1,35 @@
-// Configuration: a draft of the cluster's options, LUNs, storages and overrides, checked while it is typed and saved as one edit.
+// The Configuration panel: a draft of the cluster's defaults, LUNs, storages and overrides, validated as the user types and saved as one edit.
 
 import { get, Problem, read } from "../api.js";
-import { Defaults } from "../configuration/defaults.js";
-import { DEFAULTS, documentOf, Draft, STORAGE, WWID } from "../configuration/draft.js";
-import { paintKinds } from "../configuration/findings.js";
-import { Luns } from "../configuration/luns.js";
-import { Overrides } from "../configuration/overrides.js";
-import { Preview, tryOut } from "../configuration/preview.js";
+import { DefaultsTab } from "../configuration/defaults.js";
+import { DEFAULTS, Draft, parseDocument, STORAGE, WWID } from "../configuration/draft.js";
+import { paintGroupedFindings } from "../configuration/findings.js";
+import { LunsTab } from "../configuration/luns.js";
+import { OverridesTab } from "../configuration/overrides.js";
+import { dryRunWrites, PreviewTab } from "../configuration/preview.js";
 import { SaveBar } from "../configuration/save_bar.js";
-import { needsAsking, sure, writesOf } from "../configuration/saving.js";
-import { Storages } from "../configuration/storages.js";
-import { askSections, askText } from "../configuration/three_way.js";
+import { buildWrites, confirmWrites, needsConfirmation } from "../configuration/saving.js";
+import { StoragesTab } from "../configuration/storages.js";
+import { mergeSectionsDialog, mergeTextDialog } from "../configuration/three_way.js";
 import { attr, dialog, h, text } from "../dom.js";
-import { who } from "../history/who.js";
+import { authorLabel } from "../history/who.js";
 import { focusIsLost, isShown } from "../focus.js";
 import { keyName } from "../history/keys.js";
-import { serially } from "../loaders.js";
+import { createLoader } from "../loaders.js";
 import { Matrix } from "../multipath/rows.js";
 import { lunNames } from "../names.js";
-import { number, t } from "../strings.js";
+import { formatNumber, t } from "../strings.js";
 
 const PARTS = ["luns", "defaults", "storages", "overrides", "preview"];
 const OVERRIDES = "overrides";
-const EVENTS = ["edit", "late-edit", "conflict-opened", "conflict-resolved", "snapshot-taken", "resumed", "gap"];
-const TYPING_MS = 400;
+const RELOAD_EVENTS = ["edit", "late-edit", "conflict-opened", "conflict-resolved", "snapshot-taken", "resumed", "gap"];
+const DEBOUNCE_MS = 400;
 
 export function mount(root, app) {
   return new Configuration(root, app);
 }
 
-/** The part of the panel that a key is changed in. */
+/** Return the tab in which a key is edited. */
 function partOf(key) {
   if (key.startsWith(WWID)) return "luns";
   if (key.startsWith(STORAGE)) return "storages";
@@ -42,39 +42,39 @@ class Configuration {
   #draft = new Draft();
   #parts = {};
   #part = PARTS[0];
-  #wanted = null;
-  /** What others made of it since, as it was read last: `{document, digest}` and `{text, digest}`. */
+  #focusTarget = null;
+  /** The latest loaded versions, including changes by others: `{document, digest, text, textDigest}`. */
   #theirs = {};
-  #by = "";
-  #standing = [];
-  #found = { problems: [], fault: null };
+  #lastAuthor = "";
+  #savedProblems = [];
+  #validation = { problems: [], error: null };
   #timer = 0;
   #saving = false;
-  /** Writes that were sent, and of which nobody knows whether they count, each with its `fault`. */
-  #lost = [];
+  /** Writes that were sent but whose outcome is unknown, each with its `error`. */
+  #uncertainWrites = [];
   #visible = false;
-  /** The control of a part that had the focus last. */
-  #workedAt = null;
+  /** The control in a tab that last had the focus. */
+  #lastFocused = null;
 
   constructor(root, app) {
     this.#app = app;
     this.#names = lunNames(app);
-    this.load = serially(() => this.#load(), app.failed);
-    this.check = serially(() => this.#check(), app.failed);
-    this.#frame(root);
-    serially(() => this.#begin(), app.failed)();
+    this.load = createLoader(() => this.#load(), app.showError);
+    this.check = createLoader(() => this.#check(), app.showError);
+    this.#build(root);
+    createLoader(() => this.#initialize(), app.showError)();
   }
 
-  // -- the shell's calls -----------------------------------------------------------------------------------------------
+  // -- called by the shell ---------------------------------------------------------------------------------------------
 
   show({ part, key = "", option = "" }) {
-    // Who comes back to a draft finds the part that was left.
-    const otherwise = !this.#visible && this.#dirty ? this.#part : PARTS[0];
-    this.#part = PARTS.includes(part) ? part : key ? partOf(key) : otherwise;
-    this.#wanted = key ? { key, option } : null;
+    // A user who returns to a draft gets the tab that was open before.
+    const fallback = !this.#visible && this.#dirty ? this.#part : PARTS[0];
+    this.#part = PARTS.includes(part) ? part : key ? partOf(key) : fallback;
+    this.#focusTarget = key ? { key, option } : null;
     this.#visible = true;
     this.#paintParts();
-    this.#goThere();
+    this.#focusRequested();
   }
 
   hide() {
@@ -83,54 +83,54 @@ class Configuration {
   }
 
   unsaved() {
-    return this.#dirty || this.bar.reason !== "" || Boolean(this.#parts.luns?.seen.typing || this.#parts.storages?.typing);
+    return this.#dirty || this.bar.reason !== "" || Boolean(this.#parts.luns?.discovered.hasUnsavedInput || this.#parts.storages?.hasUnsavedInput);
   }
 
   get #dirty() {
     return this.#draft.dirty || Boolean(this.#parts.overrides?.dirty);
   }
 
-  // -- the parts -------------------------------------------------------------------------------------------------------
+  // -- layout ----------------------------------------------------------------------------------------------------------
 
-  #frame(root) {
+  #build(root) {
     root.classList.add("configuration");
     this.summary = h("p", { class: "muted", role: "status" }, t("configuration.loading"));
     this.tabs = h("nav", { class: "tabs", "aria-label": t("configuration.parts") });
     for (const name of PARTS) this.tabs.append(h("a", { href: this.#app.address("configuration", { part: name }), "data-part": name }, h("span", {}, t(`configuration.part.${name}`)), h("span", { class: "count muted" })));
     this.readOnly = h("p", { class: "card told", hidden: true }, t("configuration.read-only"));
-    this.changed = h("div", { class: "card told moved", role: "status", hidden: true }, h("span", {}), h("button", { type: "button", class: "small", on: { click: () => this.#compare() } }, t("configuration.compare")));
+    this.changed = h("div", { class: "card told moved", role: "status", hidden: true }, h("span", {}), h("button", { type: "button", class: "small", on: { click: () => this.#mergeLatest() } }, t("configuration.compare")));
     this.problems = h("section", { class: "card told", "aria-label": t("configuration.standing"), hidden: true }, h("h2", {}, t("configuration.standing")), h("ul", { class: "faults" }));
-    this.body = h("div", { class: "parts", on: { focusin: ({ target }) => (this.#workedAt = target) } });
-    this.bar = new SaveBar({ save: () => this.#save(), discard: () => this.#discard(), preview: () => this.#app.go("configuration", { part: "preview" }), goTo: (found) => this.#app.go("configuration", { part: partOf(found.key), key: found.key, option: found.option }) });
+    this.body = h("div", { class: "parts", on: { focusin: ({ target }) => (this.#lastFocused = target) } });
+    this.bar = new SaveBar({ save: () => this.#save(), discard: () => this.#discard(), preview: () => this.#app.go("configuration", { part: "preview" }), goTo: (finding) => this.#app.go("configuration", { part: partOf(finding.key), key: finding.key, option: finding.option }) });
     root.append(h("div", { class: "panel-head" }, h("h1", {}, t("configuration.title")), this.summary), this.tabs, this.readOnly, this.changed, this.problems, this.body, this.bar.element);
   }
 
-  async #begin() {
+  async #initialize() {
     const app = this.#app;
     const model = await get("/v1/options");
     const draft = this.#draft;
-    const matrix = (app.matrix ??= new Matrix(app.live, app.failed));
+    const matrix = (app.matrix ??= new Matrix(app.live, app.showError));
     this.#parts = {
-      defaults: new Defaults({ draft, model: model.options.defaults }),
-      luns: new Luns({ app, draft, model: model.options.wwid, matrix }),
-      storages: new Storages({ app, draft, model: model.options, types: model.storage_types, matrix }),
-      overrides: new Overrides({ app, changed: () => this.#edited() }),
-      preview: new Preview({ app, parts: () => (this.#moved.sections || this.#moved.text ? null : this.#writes()) }),
+      defaults: new DefaultsTab({ draft, model: model.options.defaults }),
+      luns: new LunsTab({ app, draft, model: model.options.wwid, matrix }),
+      storages: new StoragesTab({ app, draft, model: model.options, types: model.storage_types, matrix }),
+      overrides: new OverridesTab({ app, changed: () => this.#onEdit() }),
+      preview: new PreviewTab({ app, parts: () => (this.#outdated.sections || this.#outdated.text ? null : this.#writes()) }),
     };
     for (const name of PARTS) {
       this.#parts[name].element.hidden = true;
       this.body.append(this.#parts[name].element);
     }
-    draft.on("changed", () => this.#edited());
+    draft.on("changed", () => this.#onEdit());
     matrix.on("changed", () => this.#visible && this.#part === "luns" && this.#parts.luns.refresh());
-    for (const kind of EVENTS) app.live.on(kind, this.load);
-    app.live.on("edit", (edit) => (this.#by = who(edit)));
+    for (const kind of RELOAD_EVENTS) app.live.on(kind, this.load);
+    app.live.on("edit", (edit) => (this.#lastAuthor = authorLabel(edit)));
     app.conflicts.on("changed", () => this.#update());
     for (const kind of ["state", "me"]) app.live.on(kind, () => this.#update());
     matrix.load();
     await this.load();
     this.#paintParts();
-    this.#goThere();
+    this.#focusRequested();
   }
 
   #paintParts() {
@@ -140,100 +140,100 @@ class Configuration {
       if (this.#parts[name]) this.#parts[name].element.hidden = name !== this.#part;
     }
     if (!this.#parts.luns) return;
-    for (const [name, part] of [["luns", this.#parts.luns.seen], ["storages", this.#parts.storages], ["preview", this.#parts.preview]]) {
+    for (const [name, part] of [["luns", this.#parts.luns.discovered], ["storages", this.#parts.storages], ["preview", this.#parts.preview]]) {
       part.active = this.#visible && this.#part === name;
     }
     this.#update();
   }
 
-  /** Put the focus where the address asks for it, once that is there. */
-  #goThere() {
-    if (!this.#wanted || this.#draft.digest === null) return;
-    const { key, option } = this.#wanted;
-    this.#wanted = null;
+  /** Focus the key and option from the URL, once the configuration has loaded. */
+  #focusRequested() {
+    if (!this.#focusTarget || this.#draft.digest === null) return;
+    const { key, option } = this.#focusTarget;
+    this.#focusTarget = null;
     this.#parts[this.#part].focus?.(key, option);
   }
 
-  // -- what comes ------------------------------------------------------------------------------------------------------
+  // -- loading ---------------------------------------------------------------------------------------------------------
 
   async #load() {
     if (this.#saving) return;
     const [config, overrides] = await Promise.all([read("/v1/config"), read("/v1/overrides")]);
     if (this.#saving) return;
-    this.#standing = config.body.problems;
-    this.#theirs = { document: documentOf(config.body), digest: config.digest, text: overrides.body.text, textDigest: overrides.digest };
-    this.#settle();
+    this.#savedProblems = config.body.problems;
+    this.#theirs = { document: parseDocument(config.body), digest: config.digest, text: overrides.body.text, textDigest: overrides.digest };
+    this.#detectSaved();
     if (!this.#draft.dirty) this.#draft.rebase(this.#theirs.document, config.digest);
     if (!this.#parts.overrides.dirty) this.#parts.overrides.rebase(overrides.body.text, overrides.digest);
     this.#update();
-    this.#goThere();
+    this.#focusRequested();
   }
 
-  /** What is wanted and stands there already, is saved: its answer was lost, or somebody else wanted the same. */
-  #settle() {
-    const { sections, text: overrides } = this.#moved;
+  /** Treat pending changes that the latest version already contains as saved. Either the response was lost, or another user made the same change. */
+  #detectSaved() {
+    const { sections, text: overrides } = this.#outdated;
     if (!sections && !overrides) return;
-    const there = [...this.#lost, ...this.#writes()].filter((each) => each.isIn(this.#theirs));
-    if (!there.length) return;
-    for (const each of there) each.settle(this.#theirs);
-    this.#lost = [];
-    this.#found = { problems: [], fault: null };
+    const savedWrites = [...this.#uncertainWrites, ...this.#writes()].filter((write) => write.isSavedIn(this.#theirs));
+    if (!savedWrites.length) return;
+    for (const write of savedWrites) write.settle(this.#theirs);
+    this.#uncertainWrites = [];
+    this.#validation = { problems: [], error: null };
     if (!this.#dirty) this.bar.reason = "";
     this.#app.notice(t("configuration.saved"));
   }
 
-  get #moved() {
+  get #outdated() {
     const { digest, textDigest } = this.#theirs;
     return { sections: digest !== undefined && digest !== this.#draft.digest, text: textDigest !== undefined && textDigest !== this.#parts.overrides.digest };
   }
 
-  /** Show both sides and the base, and go on from theirs with what is wanted here. Whether everything was taken up. */
-  async #compare() {
-    if (!this.#visible) return this.#putOff();
-    const { sections, text: overrides } = this.#moved;
-    const by = this.#by;
+  /** Show the three-way merge dialogs and rebase the draft onto the latest version. Return whether the user completed them all. */
+  async #mergeLatest() {
+    if (!this.#visible) return this.#postpone();
+    const { sections, text: overrides } = this.#outdated;
+    const by = this.#lastAuthor;
     if (sections) {
       const { document, digest } = this.#theirs;
-      const wanted = await askSections({ base: this.#draft.base, mine: this.#draft.document(), theirs: document, names: this.#names, by });
-      if (wanted === null) return false;
-      this.#draft.rebase(document, digest, wanted);
+      const merged = await mergeSectionsDialog({ base: this.#draft.base, mine: this.#draft.document(), theirs: document, names: this.#names, by });
+      if (merged === null) return false;
+      this.#draft.rebase(document, digest, merged);
     }
     if (overrides) {
       const { text: theirs, textDigest } = this.#theirs;
       const part = this.#parts.overrides;
-      const wanted = await askText({ base: part.base, mine: part.text, theirs, by });
-      if (wanted === null) return false;
-      part.rebase(theirs, textDigest, wanted);
+      const merged = await mergeTextDialog({ base: part.base, mine: part.text, theirs, by });
+      if (merged === null) return false;
+      part.rebase(theirs, textDigest, merged);
     }
-    this.#lost = [];
-    this.#edited();
+    this.#uncertainWrites = [];
+    this.#onEdit();
     return true;
   }
 
-  // -- what is typed ---------------------------------------------------------------------------------------------------
+  // -- editing ---------------------------------------------------------------------------------------------------------
 
-  #edited() {
-    if (!this.#draft.dirty) this.#found = { problems: [], fault: null };
+  #onEdit() {
+    if (!this.#draft.dirty) this.#validation = { problems: [], error: null };
     this.#update();
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => {
       this.check();
       this.#parts.preview.update();
-    }, TYPING_MS);
-    // With nothing left that is wanted here, what others made of it is what is shown.
-    const { sections, text: overrides } = this.#moved;
+    }, DEBOUNCE_MS);
+    // Without pending changes, switch to the latest version.
+    const { sections, text: overrides } = this.#outdated;
     if ((sections && !this.#draft.dirty) || (overrides && !this.#parts.overrides.dirty)) this.load();
   }
 
-  /** Let the agent judge the draft as it is now. */
+  /** Validate the current draft with a dry run. */
   async #check() {
-    if (!this.#draft.dirty || this.#locked || this.#saving || this.#moved.sections) return;
-    const asked = this.#draft.snapshot();
-    const [answer] = await tryOut(this.#writes().slice(0, 1));
-    const now = this.#draft.snapshot();
-    if (now.size !== asked.size || [...now].some(([key, options]) => asked.get(key) !== options)) return;
-    if (answer instanceof Problem && answer.code === "stale-digest") return void this.load();
-    this.#found = answer instanceof Problem ? { problems: answer.problems, fault: answer.problems.length ? null : answer } : { problems: answer.warnings, fault: null };
+    if (!this.#draft.dirty || this.#locked || this.#saving || this.#outdated.sections) return;
+    const validated = this.#draft.snapshot();
+    const [result] = await dryRunWrites(this.#writes().slice(0, 1));
+    const current = this.#draft.snapshot();
+    if (current.size !== validated.size || [...current].some(([key, options]) => validated.get(key) !== options)) return;
+    if (result instanceof Problem && result.code === "stale-digest") return void this.load();
+    this.#validation = result instanceof Problem ? { problems: result.problems, error: result.problems.length ? null : result } : { problems: result.warnings, error: null };
     this.#update();
   }
 
@@ -241,13 +241,13 @@ class Configuration {
     return this.#app.me?.may_write === false || this.#app.live.state === "logged-out";
   }
 
-  /** What is wrong with a section: what was found in the draft, and what stands in the configuration as it is. */
-  #faults(key) {
+  /** Return the findings for a section: those from the draft, and those in the saved configuration. */
+  #findingsFor(key) {
     const untouched = this.#draft.status(key) === "";
-    return [...this.#conflicts(), ...this.#found.problems, ...(untouched ? this.#standing : [])].filter((found) => found.key === key);
+    return [...this.#conflicts(), ...this.#validation.problems, ...(untouched ? this.#savedProblems : [])].filter((finding) => finding.key === key);
   }
 
-  /** Sections that take no change until their conflict is ended. */
+  /** Return findings for the sections that cannot be changed until their conflict is resolved. */
   #conflicts() {
     const address = (key) => this.#app.address("conflicts", { key });
     return (this.#app.conflicts.value?.conflicts ?? []).map(({ key }) => ({ key, option: "", severity: "warning", message: t("configuration.in-conflict"), href: address(key) }));
@@ -256,48 +256,48 @@ class Configuration {
   #update() {
     if (!this.#parts.luns || this.#draft.digest === null) return;
     const locked = this.#locked;
-    const faults = (key) => this.#faults(key);
-    // What is not shown is brought up to date when it is.
-    if (this.#part === "overrides") this.#parts.overrides.update(faults(OVERRIDES).filter(({ href }) => href), locked);
-    else this.#parts[this.#part].update(faults, locked);
+    const findingsFor = (key) => this.#findingsFor(key);
+    // Hidden tabs are updated when they are shown.
+    if (this.#part === "overrides") this.#parts.overrides.update(findingsFor(OVERRIDES).filter(({ href }) => href), locked);
+    else this.#parts[this.#part].update(findingsFor, locked);
     this.readOnly.hidden = this.#app.me?.may_write !== false;
-    const { sections, text: overrides } = this.#moved;
+    const { sections, text: overrides } = this.#outdated;
     this.changed.hidden = this.#saving || !((sections && this.#draft.dirty) || (overrides && this.#parts.overrides.dirty));
-    text(this.changed.firstElementChild, t("configuration.moved", { by: this.#by || t("configuration.three.somebody") }));
-    paintKinds(this.problems.lastElementChild, this.#standing);
-    this.problems.hidden = this.#standing.length === 0;
-    this.#count();
+    text(this.changed.firstElementChild, t("configuration.moved", { by: this.#lastAuthor || t("configuration.three.somebody") }));
+    paintGroupedFindings(this.problems.lastElementChild, this.#savedProblems);
+    this.problems.hidden = this.#savedProblems.length === 0;
+    this.#paintCounts();
     const touched = this.#draft.touched;
-    const said = [...touched, ...(this.#parts.overrides.dirty ? [OVERRIDES] : [])].map((key) => `${keyName(key, this.#names)} (${t(`configuration.${this.#draft.unlists(key) ? "unlisted" : this.#draft.status(key) || "changed"}`)})`);
-    const lint = this.#parts.overrides.dirty ? this.#parts.overrides.errors.map((found) => ({ ...found, key: OVERRIDES, option: "" })) : [];
-    const uncertain = this.#lost.length > 0;
-    // What the agent said of such a write outlasts the checks of the draft.
-    const fault = this.#found.fault ?? this.#lost.find((each) => each.fault.status)?.fault;
+    const changeLabels = [...touched, ...(this.#parts.overrides.dirty ? [OVERRIDES] : [])].map((key) => `${keyName(key, this.#names)} (${t(`configuration.${this.#draft.unlists(key) ? "unlisted" : this.#draft.status(key) || "changed"}`)})`);
+    const lint = this.#parts.overrides.dirty ? this.#parts.overrides.errors.map((finding) => ({ ...finding, key: OVERRIDES, option: "" })) : [];
+    const uncertain = this.#uncertainWrites.length > 0;
+    // The agent's error for a write with an unknown outcome stays visible across later validations.
+    const error = this.#validation.error ?? this.#uncertainWrites.find((write) => write.error.status)?.error;
     const wasOpen = !this.bar.element.hidden;
-    this.bar.update({ said, problems: [...this.#found.problems.filter(({ key }) => key !== OVERRIDES), ...lint], fault, uncertain, busy: this.#saving, locked, name: (key) => keyName(key, this.#names) });
-    if (wasOpen && this.bar.element.hidden) this.#goOn();
+    this.bar.update({ changeLabels, problems: [...this.#validation.problems.filter(({ key }) => key !== OVERRIDES), ...lint], error, uncertain, busy: this.#saving, locked, name: (key) => keyName(key, this.#names) });
+    if (wasOpen && this.bar.element.hidden) this.#restoreFocus();
     this.#app.badge("configuration", this.#dirty ? "•" : "", t(uncertain ? "configuration.uncertain" : "configuration.unsaved"));
   }
 
-  /** The bar is gone, and the focus with it: it goes back to what was worked at, else to the part's search or its tab. */
-  #goOn() {
+  /** Restore the focus after the save bar disappears: to the last used control, else to the tab's search field, else to the tab's link. */
+  #restoreFocus() {
     if (!this.#visible || !focusIsLost()) return;
-    const places = [this.#workedAt, this.#parts[this.#part].search, this.tabs.querySelector("[aria-current]")];
-    places.find((each) => isShown(each) && !each.disabled)?.focus({ preventScroll: true });
+    const candidates = [this.#lastFocused, this.#parts[this.#part].search, this.tabs.querySelector("[aria-current]")];
+    candidates.find((control) => isShown(control) && !control.disabled)?.focus({ preventScroll: true });
   }
 
-  #count() {
+  #paintCounts() {
     const present = (prefix) => this.#draft.keys(prefix).filter((key) => this.#draft.get(key) !== null).length;
     const lines = this.#parts.overrides.text.split("\n").filter((line) => line.trim() && !line.trim().startsWith("#")).length;
     const counts = { defaults: Object.keys(this.#draft.get(DEFAULTS) ?? {}).length, luns: present(WWID), storages: present(STORAGE), overrides: lines };
-    for (const link of this.tabs.children) text(link.lastElementChild, link.dataset.part in counts ? number(counts[link.dataset.part]) : "");
+    for (const link of this.tabs.children) text(link.lastElementChild, link.dataset.part in counts ? formatNumber(counts[link.dataset.part]) : "");
     text(this.summary, t("configuration.summary", { digest: this.#draft.digest.slice(0, 8) }));
   }
 
   // -- saving ----------------------------------------------------------------------------------------------------------
 
   #writes(reason = "") {
-    return writesOf(this.#draft, this.#parts.overrides, reason);
+    return buildWrites(this.#draft, this.#parts.overrides, reason);
   }
 
   async #save() {
@@ -311,9 +311,9 @@ class Configuration {
         if (this.bar.reason === reason) this.bar.reason = "";
         this.#app.notice(t("configuration.saved"));
       }
-      this.#edited(); // meanwhile, perhaps
-    } catch (fault) {
-      await this.#refused(fault);
+      this.#onEdit(); // the user may have typed during the save
+    } catch (error) {
+      await this.#handleRejection(error);
     } finally {
       this.#saving = false;
       this.#update();
@@ -322,58 +322,58 @@ class Configuration {
   }
 
   async #write(writes) {
-    const answers = await tryOut(writes, { preview: true });
-    const refused = answers.find((answer) => answer instanceof Problem);
+    const results = await dryRunWrites(writes, { preview: true });
+    const refused = results.find((result) => result instanceof Problem);
     if (refused) throw refused;
-    if (needsAsking(writes, answers)) {
-      if (!this.#visible) return this.#putOff();
-      if (!(await sure(writes, answers, this.#names))) return false;
+    if (needsConfirmation(writes, results)) {
+      if (!this.#visible) return this.#postpone();
+      if (!(await confirmWrites(writes, results, this.#names))) return false;
     }
-    for (const each of writes) {
+    for (const write of writes) {
       try {
-        await each.send();
-      } catch (fault) {
-        if (fault.uncertain) this.#lost = [{ ...each, fault }];
-        throw fault;
+        await write.send();
+      } catch (error) {
+        if (error.uncertain) this.#uncertainWrites = [{ ...write, error }];
+        throw error;
       }
-      this.#lost = this.#lost.filter(({ path }) => path !== each.path);
-      this.#found = { problems: [], fault: null };
+      this.#uncertainWrites = this.#uncertainWrites.filter(({ path }) => path !== write.path);
+      this.#validation = { problems: [], error: null };
     }
     return true;
   }
 
-  /** A question is not asked over another panel, and who went there must not believe that all was saved. */
-  #putOff() {
+  /** Report that the save was postponed. No dialog opens over another panel, and the user must not assume that everything was saved. */
+  #postpone() {
     this.#app.notice(t("configuration.put-off"));
     return false;
   }
 
-  async #refused(fault) {
-    if (!(fault instanceof Problem)) throw fault;
-    if (fault.code === "stale-digest") {
+  async #handleRejection(error) {
+    if (!(error instanceof Problem)) throw error;
+    if (error.code === "stale-digest") {
       this.#saving = false;
       await this.load();
-      const { sections, text: overrides } = this.#moved;
+      const { sections, text: overrides } = this.#outdated;
       if (!this.#dirty) return;
       if (sections || overrides) {
-        if (await this.#compare()) this.#app.notice(t("configuration.compared"));
+        if (await this.#mergeLatest()) this.#app.notice(t("configuration.compared"));
         return;
-      } // what others wrote could not be read: the refusal is told
+      } // otherwise the newer version could not be loaded, so show the rejection
     }
-    const own = fault.problems.filter(({ key }) => key === OVERRIDES);
-    if (own.length) this.#parts.overrides.refused(own);
-    this.#found = { problems: fault.problems, fault: fault.problems.length ? null : fault };
-    const first = fault.problems.find(({ severity }) => severity === "error");
+    const overrideProblems = error.problems.filter(({ key }) => key === OVERRIDES);
+    if (overrideProblems.length) this.#parts.overrides.showProblems(overrideProblems);
+    this.#validation = { problems: error.problems, error: error.problems.length ? null : error };
+    const first = error.problems.find(({ severity }) => severity === "error");
     if (first) this.#app.go("configuration", { part: partOf(first.key), key: first.key, option: first.option });
   }
 
   async #discard() {
-    const sure = await dialog({ title: t("configuration.discard-title"), content: [h("p", {}, t("configuration.discard-what")), this.#lost.length > 0 && h("p", {}, t("configuration.uncertain-what"))], action: t("configuration.discard"), cancel: t("shell.cancel"), danger: true });
-    if (!sure) return;
-    this.#lost = [];
+    const confirmed = await dialog({ title: t("configuration.discard-title"), content: [h("p", {}, t("configuration.discard-what")), this.#uncertainWrites.length > 0 && h("p", {}, t("configuration.uncertain-what"))], action: t("configuration.discard"), cancel: t("shell.cancel"), danger: true });
+    if (!confirmed) return;
+    this.#uncertainWrites = [];
     this.#draft.clear();
     this.#parts.overrides.clear();
-    this.#parts.luns.seen.clear();
+    this.#parts.luns.discovered.clear();
     this.#parts.storages.clear();
     this.bar.reason = "";
     await this.load();

@@ -1,15 +1,15 @@
-// Cluster → Multipath: how many LUNs are in which state, which nodes have a problem, and the grid of all LUNs on all nodes.
+// The Multipath panel: LUN counts by state, node problems, and the grid of all LUNs on all nodes.
 
-import { attr, button, freshId, h, keyed, mark, named, text } from "../dom.js";
-import { Finder } from "../finder.js";
-import { columnsOf, Tallies } from "../multipath/columns.js";
+import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
+import { LunSearch } from "../finder.js";
+import { CellCounts, nodeColumns } from "../multipath/columns.js";
 import { Grid } from "../multipath/grid.js";
-import { countStates, filters, fits, formatQuery, gentleOrder, nameRanks, ordering, parseQuery, STATES } from "../multipath/query.js";
+import { countStates, formatQuery, hasFilters, nameRanks, parseQuery, rowComparator, rowFilter, stableOrder, STATES } from "../multipath/query.js";
 import { Matrix } from "../multipath/rows.js";
-import { isDown, LAST_PATH, stateWord } from "../multipath/cells.js";
-import { compare, number, t, time } from "../strings.js";
+import { isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
+import { compare, formatNumber, formatTime, t } from "../strings.js";
 
-const TYPING_MS = 150;
+const DEBOUNCE_MS = 150;
 const CHIPS = STATES.flatMap((state) => (state === "degraded" ? [LAST_PATH, state] : state));
 const WWID = "wwid/";
 
@@ -22,167 +22,167 @@ class Multipath {
   #matrix;
   #grid;
   #query = parseQuery({});
-  #tallies = new Tallies();
+  #tallies = new CellCounts();
   #ranks = null;
-  #abouts = new Map();
-  #typing = 0;
+  #fingerprints = new Map();
+  #debounceTimer = 0;
   #painted = false;
 
   constructor(root, app) {
     this.#app = app;
-    this.#matrix = app.matrix ??= new Matrix(app.live, app.failed);
+    this.#matrix = app.matrix ??= new Matrix(app.live, app.showError);
     this.#grid = new Grid({
       rows: (key) => this.#matrix.get(key),
-      openRow: (row) => detailOf(app, row),
-      sorted: (column) => this.#sort(column),
-      moved: () => {
+      openRow: (row) => createDetail(app, row),
+      onSort: (column) => this.#sort(column),
+      onSettled: () => {
         this.#arrange();
-        this.#problems();
+        this.#paintProblems();
       },
     });
     this.#build(root);
-    this.#matrix.on("changed", (keys) => this.#changed(keys));
+    this.#matrix.on("changed", (keys) => this.#onRowsChanged(keys));
     this.#matrix.on("nodes", () => {
-      this.#head();
+      this.#paintHead();
       this.#grid.render();
     });
     app.nodes.on("changed", () => {
-      this.#head();
-      this.#problems();
+      this.#paintHead();
+      this.#paintProblems();
     });
-    app.conflicts.on("changed", () => this.#conflicts());
-    if (app.conflicts.value) this.#conflicts();
-    this.#problems();
-    if (this.#matrix.loaded) requestAnimationFrame(() => this.#changed(null)); // the tab, which counts, had it first
+    app.conflicts.on("changed", () => this.#linkConflicts());
+    if (app.conflicts.value) this.#linkConflicts();
+    this.#paintProblems();
+    if (this.#matrix.loaded) requestAnimationFrame(() => this.#onRowsChanged(null)); // the tab counter has already loaded the matrix
     this.#matrix.load();
   }
 
   show(parameters) {
     this.#query = parseQuery(parameters);
-    this.#controls();
-    this.#arrange({ anew: true });
-    this.#head();
+    this.#syncControls();
+    this.#arrange({ resort: true });
+    this.#paintHead();
   }
 
   shown() {
     this.#grid.render();
   }
 
-  // -- the parts -------------------------------------------------------------------------------------------------------
+  // -- layout ----------------------------------------------------------------------------------------------------------
 
   #build(root) {
     root.classList.add("multipath");
     this.summary = h("p", { class: "muted", role: "status" }, t("multipath.loading"));
     this.chips = h("div", { class: "chips", role: "group", "aria-label": t("multipath.states") });
-    keyed(this.chips, CHIPS, (state) => state, (state) => {
+    syncChildren(this.chips, CHIPS, (state) => state, (state) => {
       const chip = button("", () => this.#toggleState(state), { class: "chip", "data-state": state, "aria-pressed": "false" });
-      chip.append(mark(state), h("span", {}, state === LAST_PATH ? t("multipath.last-path") : stateWord(state)), h("strong"));
+      chip.append(stateIcon(state), h("span", {}, state === LAST_PATH ? t("multipath.last-path") : stateLabel(state)), h("strong"));
       return chip;
     });
     this.search = h("input", { type: "search", class: "search", placeholder: t("multipath.search"), "aria-label": t("multipath.search"), autocomplete: "off", spellcheck: "false" });
     this.search.addEventListener("input", () => {
-      clearTimeout(this.#typing);
-      this.#typing = setTimeout(() => this.#ask({ text: this.search.value }), TYPING_MS);
+      clearTimeout(this.#debounceTimer);
+      this.#debounceTimer = setTimeout(() => this.#setQuery({ text: this.search.value }), DEBOUNCE_MS);
     });
-    this.finder = new Finder(this.#app, this.search, () => this.#arrange({ anew: true }));
-    this.storage = select(t("multipath.storage"), (value) => this.#ask({ storage: value }));
-    this.array = select(t("multipath.array"), (value) => this.#ask({ array: value }));
-    this.reset = button(t("multipath.reset"), () => this.#ask({ states: new Set(), storage: "", array: "", text: "" }), { class: "quiet", hidden: true });
-    this.resort = button(t("multipath.resort"), () => this.#arrange({ anew: true }), { class: "small", title: t("multipath.resort-why"), hidden: true });
+    this.lunSearch = new LunSearch(this.#app, this.search, () => this.#arrange({ resort: true }));
+    this.storage = createSelect(t("multipath.storage"), (value) => this.#setQuery({ storage: value }));
+    this.array = createSelect(t("multipath.array"), (value) => this.#setQuery({ array: value }));
+    this.reset = button(t("multipath.reset"), () => this.#setQuery({ states: new Set(), storage: "", array: "", text: "" }), { class: "quiet", hidden: true });
+    this.resort = button(t("multipath.resort"), () => this.#arrange({ resort: true }), { class: "small", title: t("multipath.resort-why"), hidden: true });
     this.problems = h("ul", { class: "problems", "aria-label": t("multipath.problems"), hidden: true });
     this.empty = h("p", { class: "empty muted", hidden: true }, h("span"), " ", h("a", { href: this.#app.address("configuration", { part: "luns" }) }, t("multipath.none-add")));
     root.append(
       h("div", { class: "panel-head" }, h("h1", {}, t("multipath.title")), this.summary),
       this.chips,
       h("div", { class: "row-of-controls", role: "search", "aria-label": t("multipath.filters") }, this.search, this.storage, this.array, this.reset, this.resort),
-      this.finder.element, this.problems, this.empty, this.#grid.element);
+      this.lunSearch.element, this.problems, this.empty, this.#grid.element);
   }
 
-  #controls() {
+  #syncControls() {
     for (const chip of this.chips.children) attr(chip, "aria-pressed", this.#query.states.has(chip.dataset.state) ? "true" : "false");
     if (document.activeElement !== this.search) this.search.value = this.#query.text;
-    this.finder.follow();
-    this.#options();
-    this.reset.hidden = !filters(this.#query);
+    this.lunSearch.follow();
+    this.#updateFilterChoices();
+    this.reset.hidden = !hasFilters(this.#query);
   }
 
-  #options() {
+  #updateFilterChoices() {
     const rows = [...this.#matrix.values()];
-    options(this.storage, t("multipath.any-storage"), rows.flatMap((row) => row.storages), this.#query.storage);
-    options(this.array, t("multipath.any-array"), rows.map((row) => row.array).filter(Boolean), this.#query.array);
+    setChoices(this.storage, t("multipath.any-storage"), rows.flatMap((row) => row.storages), this.#query.storage);
+    setChoices(this.array, t("multipath.any-array"), rows.map((row) => row.array).filter(Boolean), this.#query.array);
   }
 
-  // -- what is asked for -----------------------------------------------------------------------------------------------
+  // -- filters and sorting ---------------------------------------------------------------------------------------------
 
-  #ask(change) {
+  #setQuery(change) {
     this.#query = { ...this.#query, ...change };
     this.#app.setParameters(formatQuery(this.#query));
-    this.#controls();
-    this.#arrange({ anew: true });
-    this.#head();
+    this.#syncControls();
+    this.#arrange({ resort: true });
+    this.#paintHead();
   }
 
   #toggleState(state) {
     const states = new Set(this.#query.states);
     if (!states.delete(state)) states.add(state);
-    this.#ask({ states });
+    this.#setQuery({ states });
   }
 
-  /** By a column; again: the other way; a third time: by state, as at first. */
+  /** Cycle the sort order of a column: ascending, descending, then the default order by state. */
   #sort(column) {
-    const { sort, down } = this.#query;
-    if (sort !== column) this.#ask({ sort: column, down: false });
-    else this.#ask(down ? { sort: "state", down: false } : { down: true });
+    const { sort, descending } = this.#query;
+    if (sort !== column) this.#setQuery({ sort: column, descending: false });
+    else this.#setQuery(descending ? { sort: "state", descending: false } : { descending: true });
   }
 
-  // -- what comes ------------------------------------------------------------------------------------------------------
+  // -- updates ---------------------------------------------------------------------------------------------------------
 
-  #changed(keys) {
+  #onRowsChanged(keys) {
     const start = performance.now();
-    const told = keys === null || [...keys].some((key) => this.#matrix.get(key)?.about !== this.#abouts.get(key));
-    if (told) this.#ranks = null;
-    this.#head();
-    this.#arrange(); // this may measure open rows: before anything is written into them
+    const metadataChanged = keys === null || [...keys].some((key) => this.#matrix.get(key)?.fingerprint !== this.#fingerprints.get(key));
+    if (metadataChanged) this.#ranks = null;
+    this.#paintHead();
+    this.#arrange(); // may measure expanded rows, so it must run before they are updated
     this.#grid.update(keys);
-    if (told) this.#options();
-    this.#mark(start);
+    if (metadataChanged) this.#updateFilterChoices();
+    this.#recordTiming(start);
   }
 
-  #arrange({ anew = false } = {}) {
+  #arrange({ resort = false } = {}) {
     const rows = [...this.#matrix.values()];
-    const still = !anew && this.#grid.aiming;
-    this.#chips(rows, still);
-    if (still) return;
+    const frozen = !resort && this.#grid.pointerActive;
+    this.#paintChips(rows, frozen);
+    if (frozen) return;
     if (this.#ranks === null) {
       this.#ranks = nameRanks(rows);
-      this.#abouts = new Map(rows.map((row) => [row.key, row.about]));
+      this.#fingerprints = new Map(rows.map((row) => [row.key, row.fingerprint]));
     }
-    const fit = fits(this.#query, { means: this.finder.means });
-    const held = anew ? new Set() : this.#grid.held;
-    const shown = rows.filter((row) => fit(row) || held.has(row.key)).sort(ordering(this.#query, this.#ranks)).map(({ key }) => key);
+    const matches = rowFilter(this.#query, { matchesWwid: this.lunSearch.matchesWwid });
+    const pinned = resort ? new Set() : this.#grid.pinnedKeys;
+    const shown = rows.filter((row) => matches(row) || pinned.has(row.key)).sort(rowComparator(this.#query, this.#ranks)).map(({ key }) => key);
     let order = shown;
     let stale = false;
-    if (!anew && this.#grid.busy) {
-      // What is down has no place to keep: it comes where it belongs, as a new row does.
+    if (!resort && this.#grid.busy) {
+      // A LUN that is down does not keep its position. It moves to its sorted position like a new row.
       const down = new Set(rows.filter(isDown).map(({ key }) => key));
-      ({ order, stale } = gentleOrder(this.#grid.order.filter((key) => !down.has(key)), shown));
+      ({ order, stale } = stableOrder(this.#grid.order.filter((key) => !down.has(key)), shown));
     }
-    if (anew || order.length !== this.#grid.order.length || order.some((key, index) => key !== this.#grid.order[index])) this.#grid.setOrder(order);
+    if (resort || order.length !== this.#grid.order.length || order.some((key, index) => key !== this.#grid.order[index])) this.#grid.setOrder(order);
     this.resort.hidden = !stale;
-    this.#count(rows, shown.length);
+    this.#paintSummary(rows, shown.length);
   }
 
-  /** While all must stand `still` no chip comes or goes, which might move the grid. */
-  #chips(rows, still) {
-    const counts = countStates(rows.filter(fits(this.#query, { anyState: true, means: this.finder.means })));
+  /** Update the state chips. While `frozen`, no chip appears or disappears, because that could move the grid. */
+  #paintChips(rows, frozen) {
+    const counts = countStates(rows.filter(rowFilter(this.#query, { anyState: true, matchesWwid: this.lunSearch.matchesWwid })));
     for (const chip of this.chips.children) {
       const count = counts.get(chip.dataset.state);
-      text(chip.lastElementChild, number(count));
-      if (!still) chip.classList.toggle("none", count === 0);
+      text(chip.lastElementChild, formatNumber(count));
+      if (!frozen) chip.classList.toggle("none", count === 0);
     }
   }
 
-  #count(rows, shown) {
+  #paintSummary(rows, shown) {
     if (!this.#matrix.loaded) return;
     const parts = [t("multipath.summary", { n: rows.length, nodes: this.#matrix.nodes.size })];
     const flagged = rows.filter(({ flags }) => flags.length).length;
@@ -191,42 +191,42 @@ class Multipath {
     text(this.summary, parts.join(" · "));
     this.empty.hidden = shown > 0;
     this.#grid.element.hidden = shown === 0;
-    const [said, add] = this.empty.children;
-    text(said, rows.length ? t("multipath.none-fits") : t("multipath.none"));
+    const [message, add] = this.empty.children;
+    text(message, rows.length ? t("multipath.none-fits") : t("multipath.none"));
     add.hidden = rows.length > 0;
   }
 
-  #head() {
-    const resting = new Set((this.#app.nodes.value?.nodes ?? []).filter(({ maintenance }) => maintenance).map(({ node }) => node));
+  #paintHead() {
+    const inMaintenance = new Set((this.#app.nodes.value?.nodes ?? []).filter(({ maintenance }) => maintenance).map(({ node }) => node));
     this.#tallies.follow(this.#matrix);
-    this.#grid.setHead(columnsOf(this.#tallies, this.#matrix.nodes, resting), this.#query.sort, this.#query.down);
+    this.#grid.setHead(nodeColumns(this.#tallies, this.#matrix.nodes, inMaintenance), this.#query.sort, this.#query.descending);
   }
 
-  /** The rows of LUNs whose section has several values lead to where one is taken. */
-  #conflicts() {
+  /** Link the rows of LUNs that have a configuration conflict to the Conflicts panel. */
+  #linkConflicts() {
     const keys = this.#app.conflicts.value.conflicts.map(({ key }) => key).filter((key) => key.startsWith(WWID));
     this.#grid.setConflicts(new Map(keys.map((key) => [`multipath.map ${key.slice(WWID.length)}`, this.#app.address("conflicts", { key })])));
   }
 
-  #problems() {
-    if (this.#grid.aiming) return; // they stand above it
+  #paintProblems() {
+    if (this.#grid.pointerActive) return; // the list is above the grid and would move it
     const nodes = this.#app.nodes.value?.nodes ?? [];
-    const found = [];
+    const problems = [];
     for (const state of ["offline", "suspect"]) {
       const names = nodes.filter((node) => node.state === state).map(({ node }) => node);
-      if (names.length) found.push({ key: state, state, title: t("multipath.nodes-away", { n: names.length, state: t(`node.${state}`) }), message: names.join(", ") });
+      if (names.length) problems.push({ key: state, state, title: t("multipath.nodes-away", { n: names.length, state: t(`node.${state}`) }), message: names.join(", ") });
     }
-    // The same fault on many nodes stands once, or it would push the grid off the screen.
-    const faults = nodes.filter(({ state }) => !["offline", "suspect"].includes(state)).flatMap(({ node, apply }) => apply.errors.map((fault) => ({ ...fault, node })));
-    for (const same of Map.groupBy(faults, ({ code, message, hint }) => JSON.stringify([code, message, hint])).values()) {
-      const [fault] = same;
-      const more = same.length === 1 && fault.since ? t("multipath.times", { n: fault.count, since: time(fault.since) }) : "";
-      const title = t("multipath.apply-failed", { node: same.map(({ node }) => node).join(", ") });
-      found.push({ key: `${fault.node} ${fault.code} ${fault.message}`, state: "failed", title, message: `${fault.message} (${fault.code})`, hint: fault.hint, more });
+    // List an error that many nodes share only once. Otherwise, the list would push the grid off the screen.
+    const errors = nodes.filter(({ state }) => !["offline", "suspect"].includes(state)).flatMap(({ node, apply }) => apply.errors.map((error) => ({ ...error, node })));
+    for (const group of Map.groupBy(errors, ({ code, message, hint }) => JSON.stringify([code, message, hint])).values()) {
+      const [error] = group;
+      const more = group.length === 1 && error.since ? t("multipath.times", { n: error.count, since: formatTime(error.since) }) : "";
+      const title = t("multipath.apply-failed", { node: group.map(({ node }) => node).join(", ") });
+      problems.push({ key: `${error.node} ${error.code} ${error.message}`, state: "failed", title, message: `${error.message} (${error.code})`, hint: error.hint, more });
     }
-    this.problems.hidden = found.length === 0;
-    keyed(this.problems, found, ({ key }) => key,
-      ({ state }) => h("li", { "data-state": state }, mark(state), h("div", {}, named("", { class: "problem-title" }), named("", { class: "problem-what" }), named("", { class: "problem-hint" })), h("span", { class: "muted" })),
+    this.problems.hidden = problems.length === 0;
+    syncChildren(this.problems, problems, ({ key }) => key,
+      ({ state }) => h("li", { "data-state": state }, stateIcon(state), h("div", {}, isolated("", { class: "problem-title" }), isolated("", { class: "problem-what" }), isolated("", { class: "problem-hint" })), h("span", { class: "muted" })),
       (element, { title, message, hint = "", more = "" }) => {
         const [, words, when] = element.children;
         text(words.children[0], title);
@@ -236,13 +236,13 @@ class Multipath {
       });
   }
 
-  /** Marks for measurements: when what the agent told could be seen, and how long the frame took that shows it. */
-  #mark(start) {
+  /** Record performance marks: when an update became visible, and how long its frame took. */
+  #recordTiming(start) {
     const detail = this.#matrix.version;
     const first = !this.#painted && this.#matrix.loaded;
     this.#painted ||= first;
     const { port1, port2 } = new MessageChannel();
-    // A message that is sent from within a frame comes when the frame is done.
+    // A message posted during a frame is delivered after that frame.
     port1.onmessage = () => {
       port1.close();
       performance.mark("matrix-painted", { detail });
@@ -253,8 +253,8 @@ class Multipath {
   }
 }
 
-/** The content of an open row, which comes as soon as its modules are there. */
-function detailOf(app, first) {
+/** Create the content of an expanded row. It is filled in when its module has loaded. */
+function createDetail(app, first) {
   const element = h("div");
   let row = first;
   let detail = null;
@@ -265,9 +265,9 @@ function detailOf(app, first) {
   }, () => element.append(h("p", { class: "detail fault", role: "alert" }, t("shell.panel-failed"), button(t("shell.reload"), () => location.reload()))));
   return {
     element,
-    update(now) {
-      row = now;
-      detail?.update(now);
+    update(newRow) {
+      row = newRow;
+      detail?.update(newRow);
     },
     close() {
       row = null;
@@ -276,19 +276,19 @@ function detailOf(app, first) {
   };
 }
 
-function select(label, changed) {
-  const element = h("select", { id: freshId("select"), "aria-label": label });
+function createSelect(label, changed) {
+  const element = h("select", { id: uniqueId("select"), "aria-label": label });
   element.addEventListener("change", () => changed(element.value));
   return element;
 }
 
-/** The choices of a filter: all that there are, and what the address asks for. */
-function options(element, any, values, chosen) {
-  const found = [...new Set(chosen ? [...values, chosen] : values)].sort(compare);
-  const said = JSON.stringify([found, chosen]);
-  if (element.dataset.said === said) return;
-  element.dataset.said = said;
-  element.replaceChildren(h("option", { value: "" }, any), ...found.map((value) => h("option", { value }, value)));
+/** Update a filter's choices: all existing values, plus the value in the URL. */
+function setChoices(element, anyLabel, values, chosen) {
+  const choices = [...new Set(chosen ? [...values, chosen] : values)].sort(compare);
+  const fingerprint = JSON.stringify([choices, chosen]);
+  if (element.dataset.said === fingerprint) return;
+  element.dataset.said = fingerprint;
+  element.replaceChildren(h("option", { value: "" }, anyLabel), ...choices.map((value) => h("option", { value }, value)));
   element.value = chosen;
-  element.hidden = found.length === 0;
+  element.hidden = choices.length === 0;
 }

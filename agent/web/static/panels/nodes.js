@@ -1,16 +1,16 @@
-// Nodes: how each fares and what it tells of itself, and who sees whom.
+// The Nodes panel: the status and details of each node, and the connectivity between nodes.
 
-import { attr, h, keyed, text } from "../dom.js";
-import { Document } from "../live.js";
+import { attr, h, syncChildren, text } from "../dom.js";
+import { LiveResource } from "../live.js";
 import { NodeCard } from "../nodes/card.js";
-import { Reach } from "../nodes/reach.js";
+import { ConnectivityMatrix } from "../nodes/reach.js";
 import { compare, t } from "../strings.js";
 
-const MEMBERS = ["node", "edit", "late-edit", "member-joined", "member-left", "member-retired"];
-/** What no event tells: ages, and who sees whom. */
-const EVERY_MS = 3000;
-/** Of a large cluster that is much to ask for: rest so many times as long as the answers took. */
-const REST = 20;
+const MEMBER_EVENTS = ["node", "edit", "late-edit", "member-joined", "member-left", "member-retired"];
+/** The polling interval for data that no event announces: ages and connectivity. */
+const POLL_MS = 3000;
+/** These requests are expensive in a large cluster, so wait at least this many times as long as they took. */
+const POLL_BACKOFF_FACTOR = 20;
 
 export function mount(root, app) {
   return new Nodes(root, app);
@@ -28,14 +28,14 @@ class Nodes {
     root.classList.add("nodes");
     this.summary = h("p", { class: "muted", role: "status" }, t("nodes.loading"));
     this.list = h("ul", { class: "card openable", "aria-label": t("nodes.title"), hidden: true });
-    this.reach = new Reach();
-    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nodes.title")), this.summary), this.list, this.reach.element);
-    this.members = new Document(app.live, "/v1/members", MEMBERS);
-    this.levels = new Document(app.live, "/v1/cluster/level", ["member-joined", "member-left", "member-retired"]);
-    this.seen = new Document(app.live, "/v1/members/reach", ["node", "member-joined", "member-left", "member-retired"]);
-    for (const each of [app.nodes, this.members, this.levels]) each.on("changed", () => this.#paint());
-    this.seen.on("changed", (document) => this.reach.update(document));
-    this.levels.ask();
+    this.connectivity = new ConnectivityMatrix();
+    root.append(h("div", { class: "panel-head" }, h("h1", {}, t("nodes.title")), this.summary), this.list, this.connectivity.element);
+    this.members = new LiveResource(app.live, "/v1/members", MEMBER_EVENTS);
+    this.levels = new LiveResource(app.live, "/v1/cluster/level", ["member-joined", "member-left", "member-retired"]);
+    this.reachability = new LiveResource(app.live, "/v1/members/reach", ["node", "member-joined", "member-left", "member-retired"]);
+    for (const resource of [app.nodes, this.members, this.levels]) resource.on("changed", () => this.#paint());
+    this.reachability.on("changed", (document) => this.connectivity.update(document));
+    this.levels.reload();
     this.#paint();
   }
 
@@ -49,7 +49,7 @@ class Nodes {
     }
     if (!first) return;
     for (const card of this.#cards.values()) card.active = true;
-    this.#ask();
+    this.#poll();
   }
 
   hide() {
@@ -58,13 +58,13 @@ class Nodes {
     for (const card of this.#cards.values()) card.active = false;
   }
 
-  async #ask() {
+  async #poll() {
     clearTimeout(this.#timer);
-    const begun = performance.now();
-    if (this.#app.live.connected && !document.hidden) await Promise.all([this.#app.nodes.ask(), this.members.ask(), this.seen.ask()]);
+    const startedAt = performance.now();
+    if (this.#app.live.connected && !document.hidden) await Promise.all([this.#app.nodes.reload(), this.members.reload(), this.reachability.reload()]);
     if (!this.#visible) return;
     clearTimeout(this.#timer);
-    this.#timer = setTimeout(() => this.#ask(), Math.max(EVERY_MS, REST * (performance.now() - begun)));
+    this.#timer = setTimeout(() => this.#poll(), Math.max(POLL_MS, POLL_BACKOFF_FACTOR * (performance.now() - startedAt)));
   }
 
   #paint() {
@@ -72,7 +72,7 @@ class Nodes {
     if (!nodes.length) return;
     const members = new Map((this.members.value?.members ?? []).map((member) => [member.name, member]));
     const levels = new Map((this.levels.value?.members ?? []).map(({ name, level }) => [name, level]));
-    keyed(this.list, nodes, ({ node }) => node,
+    syncChildren(this.list, nodes, ({ node }) => node,
       ({ node }) => {
         const card = new NodeCard(this.#app, node, (name, open) => this.#toggle(name, open));
         card.active = this.#visible;
@@ -84,16 +84,16 @@ class Nodes {
         card.update(node, members.get(node.node) ?? null, levels.get(node.node) ?? null);
         card.open = this.#open.has(node.node);
       });
-    const there = new Set(nodes.map(({ node }) => node));
+    const nodeNames = new Set(nodes.map(({ node }) => node));
     for (const [name, card] of this.#cards) {
-      if (there.has(name)) continue;
+      if (nodeNames.has(name)) continue;
       card.close();
       this.#cards.delete(name);
     }
     this.list.hidden = false;
     const online = nodes.filter(({ state }) => state === "online").length;
-    const away = nodes.filter(({ maintenance }) => maintenance).length;
-    text(this.summary, [t("nodes.summary", { n: nodes.length, online }), away ? t("nodes.summary-maintenance", { n: away }) : ""].filter(Boolean).join(" · "));
+    const inMaintenance = nodes.filter(({ maintenance }) => maintenance).length;
+    text(this.summary, [t("nodes.summary", { n: nodes.length, online }), inMaintenance ? t("nodes.summary-maintenance", { n: inMaintenance }) : ""].filter(Boolean).join(" · "));
     attr(this.list, "data-count", nodes.length);
   }
 

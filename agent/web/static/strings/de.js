@@ -1,4 +1,4 @@
-// Deutsch.
+// German texts. The keys and {placeholders} are the same as in en.js.
 
 export default {
   // -- shell
