@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from graphlib import TopologicalSorter
 
 ENTRY, JOINED = "main.js", "first.js"
-EARLY = "multipath/early.js"
+EARLY = "multipath/prefetch.js"
 """A module that runs before the others have loaded, and is therefore not bundled."""
 
 _IMPORT = re.compile(r'^import (?:\{ (?P<names>\w+(?:, \w+)*) \}|(?P<default>\w+)) from "(?P<target>[^"]+)";$', re.MULTILINE)

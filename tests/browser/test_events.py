@@ -215,7 +215,7 @@ SAID = {
     "edit": "n1 changed Defaults, LUN vmpool-a, Storage s and 4 more: why",
 }
 WORDS = """async (events) => {
-  const { describeEvent } = await import("/static/events/words.js");
+  const { describeEvent } = await import("/static/events/descriptions.js");
   const names = { of: (wwid) => (wwid.startsWith("3") && wwid.includes("00a00") ? "vmpool-a" : "vmpool-b") };
   return events.map((event) => describeEvent(event, names));
 }"""

@@ -257,7 +257,7 @@ def test_the_matrix_is_read_again_if_another_version_was_told_before_it_was_ther
     shows(page, LUN_A, "n1", "healthy")
     versions = page.evaluate(
         """async () => {
-          const { Matrix } = await import("/static/multipath/rows.js");
+          const { Matrix } = await import("/static/multipath/matrix.js");
           const loads = async (live) => {
             const before = performance.getEntriesByName("matrix-received").length;
             await new Matrix({ on() {}, ...live }).load();
@@ -415,7 +415,7 @@ def test_a_fault_is_told_once_however_often_it_comes_and_only_while_it_is_one(cl
     page = visit(cluster.nodes[0]).page
     page.evaluate(
         """async () => {
-          const { notice, dismissErrors } = await import("/static/notices.js");
+          const { notice, dismissErrors } = await import("/static/widgets/notices.js");
           Object.assign(window, { notice, dismissErrors });
           for (let times = 0; times < 12; times++) notice("refused", { error: { code: "x" } });
         }"""
@@ -432,7 +432,7 @@ def test_what_an_action_failed_at_stays_when_the_page_is_live_again(cluster: Any
     state(page, "live")
     page.evaluate(
         """async () => {
-          const { notice } = await import("/static/notices.js");
+          const { notice } = await import("/static/widgets/notices.js");
           notice("not ended", { error: { code: "unreachable", message: "not ended" } });
         }"""
     )
@@ -479,7 +479,7 @@ def test_a_page_that_is_open_for_weeks_gathers_no_marks(cluster: Any, visit: Any
     shows(page, LUN_B, "n1", "healthy")
     marks = page.evaluate(
         """async () => {
-          const { Matrix } = await import("/static/multipath/rows.js");
+          const { Matrix } = await import("/static/multipath/matrix.js");
           const matrix = new Matrix({ on() {} });
           for (let n = 0; n < 130; n++) await matrix.load();
           return performance.getEntriesByType("mark").length;

@@ -43,7 +43,7 @@ WRITTEN = """async ([base, sent, later, theirs]) => {
   return { isIn, digest: draft.digest, result: Object.fromEntries(draft.document()), touched: draft.touched };
 }"""
 BEGIN = """async ([values, winner, ancestor]) => {
-  const { initialMerge } = await import("/static/conflicts/choice.js");
+  const { initialMerge } = await import("/static/configuration/merge.js");
   return initialMerge(values, winner, ancestor ?? undefined);
 }"""
 

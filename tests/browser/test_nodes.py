@@ -224,7 +224,7 @@ def test_barriers_between_nodes_in_words(cluster: Any, visit: Any, accessible: A
 def test_of_very_many_nodes_those_with_a_fault_are_shown(cluster: Any, visit: Any) -> None:
     page = visit(cluster.nodes[0]).page
     found = page.evaluate(
-        """() => import("/static/nodes/reach.js").then(({ shownNodes }) => {
+        """() => import("/static/nodes/connectivity.js").then(({ shownNodes }) => {
           const names = Array.from({ length: 100 }, (_, n) => `n${n}`);
           const word = (a, b) => (a === "n7" && b === "n90" ? "cut" : "ok");
           const row = (node, bad) => Object.fromEntries(names.map((b) => [b, bad ? word(node, b) : "ok"]));

@@ -5,10 +5,10 @@ import { attr, button, dialog, escapeInvisible, fill, h, text } from "./dom.js";
 import { keepFocus } from "./focus.js";
 import { LiveConnection, LiveResource } from "./live.js";
 import { loaders } from "./loaders.js";
-import { dismissErrors, formatError, notice } from "./notices.js";
 import { DEFAULT_PANEL, detailModule, panelModule, PANELS, preload } from "./panels.js";
 import { formatTime, localize, t } from "./strings.js";
-import { setTabTitle, startTabCounter } from "./tab.js";
+import { setTabTitle, startTabCounter } from "./tab_counter.js";
+import { dismissErrors, formatError, notice } from "./widgets/notices.js";
 
 /** The panel that displays each API resource, by the first path segment after `/v1/`. */
 const PANEL_BY_RESOURCE = {

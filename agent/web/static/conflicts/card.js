@@ -1,16 +1,14 @@
 // One conflict: each sibling value with its author, their common ancestor, and two ways to resolve it: choose one value, or merge them.
 
 import { segment, write } from "../api.js";
+import { compareOptions, initialMerge, mergeText } from "../configuration/merge.js";
 import { OptionForm } from "../configuration/option_form.js";
-import { TextEditor } from "../configuration/editor.js";
-import { mergeText } from "../configuration/merge.js";
 import { textValue } from "../configuration/values.js";
 import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
 import { diffLines, diffView } from "../history/diff.js";
-import { keyName } from "../history/keys.js";
-import { authorLabel } from "../history/who.js";
+import { authorLabel, keyName } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
-import { compareOptions, initialMerge } from "./choice.js";
+import { TextEditor } from "../widgets/text_editor.js";
 
 const OVERRIDES = "overrides";
 const MERGEABLE_KEYS = ["defaults", OVERRIDES, "wwid/", "storage/"];

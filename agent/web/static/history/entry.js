@@ -5,10 +5,9 @@ import { attr, button, fill, h, isolated, syncChildren, text, uniqueId } from ".
 import { createLoader } from "../loaders.js";
 import { formatTime, t, tOr } from "../strings.js";
 import { diffView, optionLines } from "./diff.js";
-import { actionLabel, changeName, isRevertible, shortEditId, summarizeEdit } from "./keys.js";
+import { actionLabel, authorLabel, changeName, isRevertible, shortEditId, summarizeEdit } from "./labels.js";
 import { revert } from "./revert.js";
 import { Rollout } from "./rollout.js";
-import { authorLabel } from "./who.js";
 
 /** The visual style for each state of an edit. */
 const STATE_STYLES = { applied: "healthy", conflict: "degraded", superseded: "absent", partial: "absent", void: "absent" };

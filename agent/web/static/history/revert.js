@@ -5,7 +5,7 @@ import { findingsView } from "../configuration/findings.js";
 import { dialog, fill, h } from "../dom.js";
 import { t } from "../strings.js";
 import { diffView, unifiedLines } from "./diff.js";
-import { shortEditId } from "./keys.js";
+import { shortEditId } from "./labels.js";
 
 /** Ask for confirmation and revert the edit. Return the id of the reverting edit, or null. Throw a Problem if the edit cannot be reverted. */
 export async function revert(edit) {

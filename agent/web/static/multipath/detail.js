@@ -1,14 +1,14 @@
 // The expanded row of a LUN: its properties, and its paths on each node, grouped by host port. Missing paths are listed among the others.
 
 import { get, segment } from "../api.js";
-import { copyButton } from "../copy.js";
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
 import { createLoader } from "../loaders.js";
 import { compare, formatAge, formatSize, formatTime, t } from "../strings.js";
-import { acceptPaths, canAcceptPaths } from "./accept.js";
+import { copyButton } from "../widgets/copy_button.js";
+import { acceptPaths, canAcceptPaths } from "./accept_dialog.js";
+import { cellNotes, paintCellNotes } from "./cell_notes.js";
 import { onLastPath, stateLabel } from "./cells.js";
 import { isCurrent, paintPath, pathLine, portsOf } from "./paths.js";
-import { cellNotes, paintCellNotes } from "./remarks.js";
 
 const STALE_SECONDS = 5;
 /** The polling interval for the age of node reports, which no event announces. */

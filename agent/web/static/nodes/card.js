@@ -1,8 +1,8 @@
 // One node in the list, with its status. When expanded, it shows the node's details, apply problems, maintenance switch and maps.
 
 import { attr, button, fill, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
-import { CELL_STATES } from "../multipath/query.js";
 import { stateLabel } from "../multipath/cells.js";
+import { CELL_STATES } from "../multipath/query.js";
 import { codeText, formatAge, formatNumber, formatTime, t, tOr } from "../strings.js";
 import { MaintenanceSwitch, maintenanceText } from "./maintenance.js";
 import { NodeMaps } from "./maps.js";

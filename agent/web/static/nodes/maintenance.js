@@ -2,7 +2,7 @@
 
 import { segment, write } from "../api.js";
 import { attr, dialog, h, text, uniqueId } from "../dom.js";
-import { authorLabel } from "../history/who.js";
+import { authorLabel } from "../history/labels.js";
 import { formatTime, t } from "../strings.js";
 
 const HOUR = 3600;

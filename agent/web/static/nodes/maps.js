@@ -2,13 +2,13 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
-import { LunSearch } from "../finder.js";
-import { stateLabel } from "../multipath/cells.js";
-import { cellRank } from "../multipath/query.js";
-import { flagsOf, queueingText } from "../multipath/remarks.js";
-import { isCurrent, paintPath, pathLine, pathName } from "../multipath/paths.js";
 import { createLoader, throttle } from "../loaders.js";
+import { flagsOf, queueingText } from "../multipath/cell_notes.js";
+import { stateLabel } from "../multipath/cells.js";
+import { isCurrent, paintPath, pathLine, pathName } from "../multipath/paths.js";
+import { cellRank } from "../multipath/query.js";
 import { codeText, compareLuns, formatNumber, formatSize, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 const THROTTLE_MS = 1000;
 const PAGE_SIZE = 50;

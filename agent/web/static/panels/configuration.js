@@ -1,23 +1,22 @@
 // The Configuration panel: a draft of the cluster's defaults, LUNs, storages and overrides, validated as the user types and saved as one edit.
 
 import { get, Problem, read } from "../api.js";
-import { DefaultsTab } from "../configuration/defaults.js";
 import { DEFAULTS, Draft, parseDocument, STORAGE, WWID } from "../configuration/draft.js";
 import { paintGroupedFindings } from "../configuration/findings.js";
-import { LunsTab } from "../configuration/luns.js";
-import { OverridesTab } from "../configuration/overrides.js";
-import { dryRunWrites, PreviewTab } from "../configuration/preview.js";
+import { mergeSectionsDialog, mergeTextDialog } from "../configuration/merge_dialogs.js";
 import { SaveBar } from "../configuration/save_bar.js";
-import { buildWrites, confirmWrites, needsConfirmation } from "../configuration/saving.js";
-import { StoragesTab } from "../configuration/storages.js";
-import { mergeSectionsDialog, mergeTextDialog } from "../configuration/three_way.js";
+import { DefaultsTab } from "../configuration/tabs/defaults.js";
+import { LunsTab } from "../configuration/tabs/luns.js";
+import { OverridesTab } from "../configuration/tabs/overrides.js";
+import { dryRunWrites, PreviewTab } from "../configuration/tabs/preview.js";
+import { StoragesTab } from "../configuration/tabs/storages.js";
+import { buildWrites, confirmWrites, needsConfirmation } from "../configuration/writes.js";
 import { attr, dialog, h, text } from "../dom.js";
-import { authorLabel } from "../history/who.js";
 import { focusIsLost, isShown } from "../focus.js";
-import { keyName } from "../history/keys.js";
+import { authorLabel, keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
-import { Matrix } from "../multipath/rows.js";
-import { lunNames } from "../names.js";
+import { lunNames } from "../lun_names.js";
+import { Matrix } from "../multipath/matrix.js";
 import { formatNumber, t } from "../strings.js";
 
 const PARTS = ["luns", "defaults", "storages", "overrides", "preview"];

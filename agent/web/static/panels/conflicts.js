@@ -3,11 +3,11 @@
 import { get } from "../api.js";
 import { ConflictCard } from "../conflicts/card.js";
 import { h, syncChildren, text } from "../dom.js";
-import { LunSearch } from "../finder.js";
-import { keyName } from "../history/keys.js";
+import { keyName } from "../history/labels.js";
 import { createLoader } from "../loaders.js";
-import { lunNames } from "../names.js";
+import { lunNames } from "../lun_names.js";
 import { t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 export function mount(root, app) {
   return new Conflicts(root, app);

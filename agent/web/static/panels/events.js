@@ -1,14 +1,14 @@
 // The Events panel: a live list of events, newest first, with filters for kind, node, object and text.
 
 import { attr, button, escapeInvisible, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
-import { trackEditProgress, withoutEditSteps } from "../events/fold.js";
-import { LunSearch } from "../finder.js";
+import { describeEvent, describeProgress, kindName } from "../events/descriptions.js";
+import { trackEditProgress, withoutEditSteps } from "../events/edit_progress.js";
 import { EventLog } from "../events/log.js";
 import { eventFilter, eventStyle, formatQuery, GROUPS, hasFilters, nodeOf, objectsOf, parseQuery } from "../events/query.js";
-import { describeEvent, describeProgress, kindName } from "../events/words.js";
-import { keyName, shortEditId } from "../history/keys.js";
-import { lunNames } from "../names.js";
+import { keyName, shortEditId } from "../history/labels.js";
+import { lunNames } from "../lun_names.js";
 import { compare, formatNumber, formatTime, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 const PAGE_SIZE = 100;
 const DEBOUNCE_MS = 150;

@@ -2,14 +2,13 @@
 
 import { get, segment } from "../api.js";
 import { attr, button, h, syncChildren, text, uniqueId } from "../dom.js";
-import { LunSearch } from "../finder.js";
 import { HistoryEntry } from "../history/entry.js";
-import { affectsHosts, keyName, shortEditId, summarizeEdit } from "../history/keys.js";
+import { affectsHosts, authorLabel, keyName, shortEditId, summarizeEdit } from "../history/labels.js";
 import { Rollout } from "../history/rollout.js";
-import { authorLabel } from "../history/who.js";
 import { createLoader, throttle } from "../loaders.js";
-import { lunNames } from "../names.js";
+import { lunNames } from "../lun_names.js";
 import { compare, formatTime, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 const PAGE_SIZE = 50;
 const MAX_ENTRIES = 1000;

@@ -1,13 +1,13 @@
 // The Multipath panel: LUN counts by state, node problems, and the grid of all LUNs on all nodes.
 
 import { attr, button, h, isolated, stateIcon, syncChildren, text, uniqueId } from "../dom.js";
-import { LunSearch } from "../finder.js";
+import { isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
 import { CellCounts, nodeColumns } from "../multipath/columns.js";
 import { Grid } from "../multipath/grid.js";
+import { Matrix } from "../multipath/matrix.js";
 import { countStates, formatQuery, hasFilters, nameRanks, parseQuery, rowComparator, rowFilter, stableOrder, STATES } from "../multipath/query.js";
-import { Matrix } from "../multipath/rows.js";
-import { isDown, LAST_PATH, stateLabel } from "../multipath/cells.js";
 import { compare, formatNumber, formatTime, t } from "../strings.js";
+import { LunSearch } from "../widgets/lun_search.js";
 
 const DEBOUNCE_MS = 150;
 const CHIPS = STATES.flatMap((state) => (state === "degraded" ? [LAST_PATH, state] : state));

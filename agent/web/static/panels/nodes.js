@@ -3,7 +3,7 @@
 import { attr, h, syncChildren, text } from "../dom.js";
 import { LiveResource } from "../live.js";
 import { NodeCard } from "../nodes/card.js";
-import { ConnectivityMatrix } from "../nodes/reach.js";
+import { ConnectivityMatrix } from "../nodes/connectivity.js";
 import { compare, t } from "../strings.js";
 
 const MEMBER_EVENTS = ["node", "edit", "late-edit", "member-joined", "member-left", "member-retired"];

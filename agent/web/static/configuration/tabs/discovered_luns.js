@@ -1,11 +1,11 @@
 // LUNs that nodes have discovered but that are not allow-listed. The user can search, name and add them in bulk, or enter a WWID manually.
 
-import { get } from "../api.js";
-import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
-import { LunSearch } from "../finder.js";
-import { createLoader } from "../loaders.js";
-import { compare, formatSize, t } from "../strings.js";
-import { WWID } from "./draft.js";
+import { get } from "../../api.js";
+import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../dom.js";
+import { createLoader } from "../../loaders.js";
+import { compare, formatSize, t } from "../../strings.js";
+import { LunSearch } from "../../widgets/lun_search.js";
+import { WWID } from "../draft.js";
 
 const RELOAD_EVENTS = ["lun", "cell", "cells", "node", "edit", "late-edit", "more", "resumed", "gap"];
 const MAX_ROWS = 200;

@@ -3,7 +3,7 @@
 // Events do not record their cause. An event counts as a step of an edit if it follows soon after and is an expected effect of such an
 // edit. An event that reports a failure or a recovery always keeps its own line.
 
-import { affectsHosts } from "../history/keys.js";
+import { affectsHosts } from "../history/labels.js";
 
 const FOLLOW_UP_MS = 30_000;
 const BENIGN_STATES = new Set(["absent", "unused", "pending", "healthy"]);

@@ -1,8 +1,8 @@
 // The Defaults tab: a searchable form for the options that apply to all LUNs.
 
-import { h } from "../dom.js";
-import { DEFAULTS } from "./draft.js";
-import { OptionForm, paintFindings } from "./option_form.js";
+import { h } from "../../dom.js";
+import { DEFAULTS } from "../draft.js";
+import { OptionForm, paintFindings } from "../option_form.js";
 
 export class DefaultsTab {
   constructor({ draft, model }) {

@@ -1,11 +1,11 @@
 // The Preview tab: the file changes that the draft would cause on every node, and the saved changes that this host has yet to apply.
 
-import { get, Problem, write } from "../api.js";
-import { button, fill, h, isolated } from "../dom.js";
-import { diffView, unifiedLines } from "../history/diff.js";
-import { createLoader } from "../loaders.js";
-import { t } from "../strings.js";
-import { findingsView } from "./findings.js";
+import { get, Problem, write } from "../../api.js";
+import { button, fill, h, isolated } from "../../dom.js";
+import { diffView, unifiedLines } from "../../history/diff.js";
+import { createLoader } from "../../loaders.js";
+import { t } from "../../strings.js";
+import { findingsView } from "../findings.js";
 
 /** Longer lists are collapsed. */
 const MAX_LIST_ITEMS = 8;

@@ -2,7 +2,7 @@
 
 import { attr } from "./dom.js";
 import { hasProblem, isDown } from "./multipath/cells.js";
-import { Matrix } from "./multipath/rows.js";
+import { Matrix } from "./multipath/matrix.js";
 import { formatNumber } from "./strings.js";
 
 /** The polling interval of a hidden page, which has no event stream. */

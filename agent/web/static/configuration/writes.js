@@ -2,10 +2,10 @@
 
 import { read, write } from "../api.js";
 import { dialog, h } from "../dom.js";
-import { keyName } from "../history/keys.js";
+import { keyName } from "../history/labels.js";
 import { t } from "../strings.js";
 import { parseDocument } from "./draft.js";
-import { dryRunView } from "./preview.js";
+import { dryRunView } from "./tabs/preview.js";
 
 /**
  * Return the writes that save the current draft and overrides. Each has `{method, path, content, digest, query}` and these members:

@@ -1,7 +1,7 @@
 // The notes on a cell in addition to its state and paths: reasons, warning flags, queueing, and who accepted its paths.
 
 import { attr, h, isolated, stateIcon, syncChildren, text } from "../dom.js";
-import { authorLabel } from "../history/who.js";
+import { authorLabel } from "../history/labels.js";
 import { codeText, formatTime, isCritical, t, tOr } from "../strings.js";
 import { stateLabel } from "./cells.js";
 import { isCurrent } from "./paths.js";

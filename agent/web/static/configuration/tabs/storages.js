@@ -1,12 +1,12 @@
 // The Storages tab: each storage's dependency chain down to its LUNs, its nodes and their status, and its options.
 
-import { get } from "../api.js";
-import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
-import { createLoader } from "../loaders.js";
-import { stateLabel } from "../multipath/cells.js";
-import { codeText, compare, formatSize, t } from "../strings.js";
-import { STORAGE, WWID } from "./draft.js";
-import { OptionForm, paintFindings } from "./option_form.js";
+import { get } from "../../api.js";
+import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../dom.js";
+import { createLoader } from "../../loaders.js";
+import { stateLabel } from "../../multipath/cells.js";
+import { codeText, compare, formatSize, t } from "../../strings.js";
+import { STORAGE, WWID } from "../draft.js";
+import { OptionForm, paintFindings } from "../option_form.js";
 
 const RELOAD_EVENTS = ["edit", "late-edit", "lun", "cell", "cells", "node", "more", "resumed", "gap"];
 const MAX_OPTIONS_SHOWN = 4;

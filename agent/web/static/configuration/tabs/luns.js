@@ -1,13 +1,13 @@
 // The LUNs tab: a table of allow-listed LUNs with inline alias and allow-list controls and expandable options, plus the discovered LUNs.
 
-import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../dom.js";
-import { LunSearch } from "../finder.js";
-import { stateLabel } from "../multipath/cells.js";
-import { compare, formatSize, t } from "../strings.js";
-import { WWID } from "./draft.js";
-import { RovingTabindex } from "./one_stop.js";
-import { OptionForm, paintFindings } from "./option_form.js";
-import { DiscoveredLuns } from "./seen.js";
+import { attr, button, h, isolated, syncChildren, text, uniqueId } from "../../dom.js";
+import { stateLabel } from "../../multipath/cells.js";
+import { compare, formatSize, t } from "../../strings.js";
+import { LunSearch } from "../../widgets/lun_search.js";
+import { RovingTabindex } from "../../widgets/roving_tabindex.js";
+import { WWID } from "../draft.js";
+import { OptionForm, paintFindings } from "../option_form.js";
+import { DiscoveredLuns } from "./discovered_luns.js";
 
 const PAGE_SIZE = 100;
 const INLINE_OPTIONS = ["alias", "disable"];

@@ -2,8 +2,7 @@
 //
 // If an event's kind is unknown or a field is missing, the agent's own message is used instead.
 
-import { keyName } from "../history/keys.js";
-import { authorLabel } from "../history/who.js";
+import { authorLabel, keyName } from "../history/labels.js";
 import { stateLabel } from "../multipath/cells.js";
 import { codeText, compare, formatNumber, language, t, tOr } from "../strings.js";
 import kinds from "../strings/events.js";

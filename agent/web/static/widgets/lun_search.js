@@ -1,10 +1,10 @@
 // LUN search for the search fields of all panels. The agent resolves the text to LUNs, and each suggestion can be selected with a click.
 
-import { get } from "./api.js";
-import { copyButton } from "./copy.js";
-import { button, h, isolated, syncChildren, text } from "./dom.js";
-import { createLoader } from "./loaders.js";
-import { t } from "./strings.js";
+import { get } from "../api.js";
+import { button, h, isolated, syncChildren, text } from "../dom.js";
+import { createLoader } from "../loaders.js";
+import { t } from "../strings.js";
+import { copyButton } from "./copy_button.js";
 
 const DEBOUNCE_MS = 200;
 const MAX_SUGGESTIONS = 4;

@@ -1,12 +1,12 @@
 // The Overrides tab: free-form text with its own digest, which the agent validates as the user types.
 
-import { write } from "../api.js";
-import { h, text } from "../dom.js";
-import { createLoader } from "../loaders.js";
-import { formatError } from "../notices.js";
-import { t } from "../strings.js";
-import { TextEditor } from "./editor.js";
-import { paintFindings } from "./option_form.js";
+import { write } from "../../api.js";
+import { h, text } from "../../dom.js";
+import { createLoader } from "../../loaders.js";
+import { t } from "../../strings.js";
+import { formatError } from "../../widgets/notices.js";
+import { TextEditor } from "../../widgets/text_editor.js";
+import { paintFindings } from "../option_form.js";
 
 const DEBOUNCE_MS = 300;
 

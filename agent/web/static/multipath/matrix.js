@@ -4,7 +4,7 @@ import { get } from "../api.js";
 import { Store } from "../live.js";
 import { createLoader, throttle } from "../loaders.js";
 import { onLastPath, pathsLeft } from "./cells.js";
-import { takePrefetchedMatrix } from "./early.js";
+import { takePrefetchedMatrix } from "./prefetch.js";
 
 const MAX_MARKS = 100;
 /** The first change is loaded immediately. Changes that follow within this interval are loaded together. */

@@ -1,8 +1,8 @@
 // A button that copies text to the clipboard.
 
-import { button } from "./dom.js";
+import { button } from "../dom.js";
+import { t } from "../strings.js";
 import { notice } from "./notices.js";
-import { t } from "./strings.js";
 
 /** Create a button that copies `text`. If the browser denies clipboard access, the button selects the text in `sourceElement` instead. */
 export function copyButton(text, sourceElement) {

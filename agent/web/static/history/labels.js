@@ -50,3 +50,6 @@ export function shortEditId(edit) {
   const [actor, counter] = String(edit).split(":");
   return `${actor.slice(0, 8)}:${counter}`;
 }
+
+/** Return the author of an edit as `alice@n1`, or only the node if no user is recorded. */
+export const authorLabel = ({ author, person }) => (typeof person === "string" && person ? `${person}@${author}` : author);

@@ -1,7 +1,7 @@
 // Toast notices. A notice disappears after a few seconds. An error stays until it is closed or no longer applies.
 
-import { button, h, text } from "./dom.js";
-import { t } from "./strings.js";
+import { button, h, text } from "../dom.js";
+import { t } from "../strings.js";
 
 const NOTICE_MS = 8000;
 const MAX_ERRORS = 5;
